@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createServer } from 'node:tls';
+import { Repository } from '@limpet/core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { hasNoLoopInScripts } from '../../packages/session/src/redis/redis-tracking.ts';
 import {
@@ -13,9 +14,13 @@ import {
   until,
   write,
 } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import { openSite } from '../../packages/session/src/stores.ts';
 import { reservePort } from '../../packages/session/testing/ports.ts';
-import { ask } from '../../packages/session/testing/redis-groups.ts';
+import { ask, startRedisCluster } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis, startServer, type TestServer } from '../../packages/session/testing/server.ts';
+import { repositoryRoot } from '../house/tree.ts';
+import { temporaryFolder } from '../support/cluster.ts';
+import { runCommand } from '../support/command.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
 const page = readFileSync(new URL('../../docs/stores.md', import.meta.url), 'utf8');
@@ -77,6 +82,74 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
   ])('Redis with %s "" and the URL ending "%s": the check at the start says why', async (flags, query, why) => {
     const { node } = await openLogged(urlOf(await forTest(startRedis([...flags.split(' '), '']))) + query);
     expect(await node.findSetupFault()).toMatch(why);
+  });
+
+  test("ACL: the rules of the page are enough for connect-redis' keys and for jobs, and a missing one is named", async () => {
+    const redis = await forTest(startRedis());
+    const url = await addUser(redis, ...rulesFor('the sessions of connect-redis'));
+    const { node, log } = await openLogged(url);
+    expect(await node.decideFormerUse('share')).toBeNull();
+    const { place } = Repository.parse(url) as Repository;
+    const site = await openSite(place, { machine: 'one', keys: [Buffer.alloc(32)] });
+    expect([await site.claim('reports', 1_000), log]).toEqual([true, []]);
+    await ask(redis, 'ACL', 'SETUSER', 'app', '-time');
+    await expect(site.claim('reports', 1_000)).rejects.toThrow(/NOPERM .*'time'/);
+    await ask(redis, 'ACL', 'SETUSER', 'app', '+time', 'resetkeys', '~limpet:*');
+    expect(await (await openLogged(`${url}?prefix=shop:`)).node.findSetupFault()).toContain('~shop:limpet:*');
+    await ask(redis, 'ACL', 'SETUSER', 'app', 'resetkeys');
+    await expect(site.claim('reports', 1_000)).rejects.toThrow('~limpet:*');
+  });
+
+  test('a master of a Cluster without ?cluster: the check at the start names the option', async () => {
+    const group = await forTest(startRedisCluster());
+    const master = await group.masterOf('limpet:apps');
+    for (const url of [urlOf(master), writeClientModule(master, 'ioredis', `new library('${urlOf(master)}')`)])
+      expect(await (await openLogged(url)).node.findSetupFault()).toContain('add ?cluster');
+  });
+
+  test('a Sentinel: the check at the start names ?sentinel, and no command goes to a replica that it names', async () => {
+    const master = await forTest(startRedis());
+    const replica = await forTest(startRedis(['--replicaof', '127.0.0.1', String(master.port)]));
+    const sentinel = await forTest(
+      startServer('redis-server', (port, folder) => {
+        const lines = [
+          `port ${port}`,
+          'bind 127.0.0.1',
+          `dir ${folder}`,
+          `sentinel monitor shop 127.0.0.1 ${replica.port} 2`,
+        ];
+        writeFileSync(join(folder, 'sentinel.conf'), `${lines.join('\n')}\n`);
+        return [join(folder, 'sentinel.conf'), '--sentinel'];
+      }),
+    );
+    expect(await (await openLogged(urlOf(sentinel))).node.findSetupFault()).toContain('add ?sentinel=');
+    const { node, logged } = await openLogged(`${urlOf(sentinel)}?sentinel=shop`, { timeoutMs: 500 });
+    await logged(/is a replica/);
+    await expect(read(node, node.mint(null))).rejects.toThrow();
+    expect(await ask(replica, 'INFO', 'commandstats')).not.toContain('hgetall');
+    await ask(replica, 'REPLICAOF', 'NO', 'ONE');
+    await until(
+      () =>
+        read(node, node.mint(null)).then(
+          () => true,
+          () => false,
+        ),
+      'the new master',
+    );
+  });
+
+  test('a client library that is too old is named with its version', async () => {
+    const root = join(temporaryFolder(), 'limpet');
+    for (const part of ['package.json', 'packages/limpet/bin', 'packages/limpet/bundle'])
+      cpSync(join(repositoryRoot, part), join(root, part), { recursive: true });
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(root, '../node_modules'));
+    const client = join(root, 'node_modules/@redis/client');
+    mkdirSync(join(client, 'dist'), { recursive: true });
+    writeFileSync(join(client, 'dist/index.js'), '');
+    writeFileSync(join(client, 'package.json'), JSON.stringify({ version: '5.10.0', main: './dist/index.js' }));
+    const words = ['packages/limpet/bin/limpet.js', 'check', '--store', 'redis://127.0.0.1'];
+    const { stderr } = await runCommand(process.execPath, words, { folder: root });
+    expect(stderr).toContain('needs @redis/client 6 or later, and 5.10.0 is installed');
   });
 
   test('an evicting policy is warned of', async () => {

@@ -15,6 +15,14 @@ import type { RepositoryEngine, RepositoryEngineOptions } from '../../packages/s
 import { ask } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
+import { operate } from '../support/operate.ts';
+import {
+  AccountDevice,
+  type AccountMachine,
+  makeMachineFolder,
+  startWithLimpet,
+  startWithoutLimpet,
+} from './account-machines.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
 const machine = fc.nat(3);
@@ -247,5 +255,107 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machine
       clock.mockRestore();
       expect(await read((await openLogged(urlOf(redis))).node, fresh)).toEqual({ n: 2 });
     });
+  });
+});
+
+const userStep = fc.record({
+  kind: fc.constantFrom('sign in', 'sign in', 'sign in', 'click', 'click', 'click', 'sign out', 'new password'),
+  machine: fc.nat(1),
+  pick: fc.nat(1_000),
+});
+
+/** Users act at random machines of a site. A session that has ended must be gone everywhere, and any other must have all its clicks. */
+class SiteModel {
+  readonly #devices: { readonly device: AccountDevice; readonly user: string; clicks: number; isEnded: boolean }[] = [];
+  #seed: number;
+
+  constructor(seed: number) {
+    this.#seed = 100 * seed;
+  }
+
+  get counts(): readonly number[] {
+    return [true, false].map((isEnded) => this.#devices.filter((one) => one.isEnded === isEnded).length);
+  }
+
+  async act(...machines: readonly AccountMachine[]): Promise<void> {
+    for (const { kind, machine, pick } of fc.sample(userStep, { seed: this.#seed++, numRuns: 25, unbiased: true })) {
+      const at = machines[machine % machines.length] as AccountMachine;
+      const living = this.#devices.filter(({ isEnded }) => !isEnded);
+      const one = living[pick % living.length];
+      const user = `user${pick % 8}`;
+      if (kind === 'sign in' || one === undefined)
+        this.#devices.push({ device: await AccountDevice.signedIn(at, user), user, clicks: 0, isEnded: false });
+      else if (kind === 'click') expect(await one.device.ask(at, 'click')).toBe(`${one.user} ${++one.clicks}`);
+      else if (kind === 'sign out') one.isEnded = (await one.device.ask(at, 'out')) === 'out';
+      else {
+        expect(await one.device.ask(at, 'password')).toBe('changed');
+        for (const other of living) other.isEnded = other !== one && other.user === one.user;
+      }
+    }
+    for (const machine of machines) await this.expectEnded(machine);
+  }
+
+  /** It leaves the other sessions unused, so that they reach the next move as they are. */
+  async expectEnded(machine: AccountMachine): Promise<void> {
+    for (const { device } of this.#devices.filter(({ isEnded }) => isEnded))
+      expect(await device.ask(machine, 'click')).toBe('nobody');
+  }
+
+  async expectLiving(machine: AccountMachine): Promise<void> {
+    for (const one of this.#devices.filter(({ isEnded }) => !isEnded))
+      expect(await one.device.ask(machine, 'click')).toBe(`${one.user} ${++one.clicks}`);
+  }
+}
+
+describe.skipIf(!hasProgram('redis-server'))('a sign-out on a site that changes its store', () => {
+  const seed = Number(process.env.LIMPET_FUZZ_SEED ?? 1);
+
+  test(`holds from connect-redis to Limpet machine by machine, to one machine and back, seed ${seed}`, async () => {
+    const url = urlOf(await forTest(startRedis()));
+    const [model, folder, env] = [new SiteModel(seed), makeMachineFolder(), { CONNECT_REDIS: url }];
+    const store = ['--store', url];
+    let first = await startWithLimpet(store, { folder, env, app: 'kept.cjs', nodes: 2 });
+    let second = await startWithoutLimpet(env);
+    await model.act(first, second);
+
+    await operate(first, 'deploy', 'dropped.cjs', '--keep-old', '15m', '--over', '0s');
+    await model.act(first, second);
+    await operate(first, 'rollback');
+    await model.act(first, second);
+    await model.expectLiving(first);
+
+    // Both drop connect-redis, and then move the sessions, one machine after the other.
+    const restartFirst = async (...flags: readonly string[]): Promise<void> => {
+      await first.stop();
+      first = await startWithLimpet(flags, { folder });
+    };
+    await second.stop();
+    second = await startWithLimpet(store);
+    await restartFirst(...store, '--connect-redis', 'move');
+    await model.act(first, second);
+    await second.stop();
+    await model.act(first);
+    await model.expectLiving(first);
+
+    await restartFirst();
+    await model.act(first);
+    second = await startWithLimpet(store);
+    await model.expectEnded(second);
+    await restartFirst(...store);
+    await model.expectLiving(second);
+    await model.act(first, second);
+    await model.expectLiving(first);
+    expect(Math.min(...model.counts)).toBeGreaterThan(5);
+  }, 300_000);
+
+  test('does not sign out the users of a machine that runs on, when another starts without the store', async () => {
+    const store = ['--store', urlOf(await forTest(startRedis()))];
+    const folder = makeMachineFolder();
+    const [first, second] = [await startWithLimpet(store, { folder }), await startWithLimpet(store)];
+    const [ann, bob] = [await AccountDevice.signedIn(first, 'ann'), await AccountDevice.signedIn(first, 'bob')];
+    await first.stop();
+    await startWithLimpet([], { folder });
+    expect(await ann.ask(second, 'me')).toBe('ann');
+    expect(await bob.ask(await startWithLimpet(store), 'me')).toBe('bob');
   });
 });

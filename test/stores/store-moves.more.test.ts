@@ -95,13 +95,13 @@ describe('a cluster that changes its store', () => {
   });
 });
 
-describe('an app that drops connect-redis', () => {
+describe('an app that moves its sessions from connect-redis', () => {
   test('keeps its users, and a session that has ended does not come back from there', async () => {
     const redis = await forTest(startRedis());
     const site = new Site();
     await site.start(undefined, { CONNECT_REDIS: urlOf(redis) });
     await site.signIn('ann', 'bob', 'cy', 'dan');
-    await site.start(urlOf(redis));
+    await site.start(urlOf(redis), { LIMPET_CONNECT_REDIS: 'move' });
     expect(await Promise.all([site.ask('ann', 'me'), site.ask('ann', 'me')])).toEqual(['ann', 'ann']);
     await site.ask('bob', 'out');
     await site.ask('ann', `ban?sid=${/s%3A([\w-]+)/.exec(site.cookies.get('cy') ?? '')?.[1]}`);

@@ -24,4 +24,9 @@ export {
 } from './format-1/session-file.ts';
 export * from './rules/expiry.ts';
 export * from './rules/ownership.ts';
-export { type RepositoryCopies, transferFromRepository, transferToRepository } from './transfer.ts';
+export {
+  departFromRepository,
+  type RepositoryCopies,
+  transferFromRepository,
+  transferToRepository,
+} from './transfer.ts';

@@ -85,6 +85,13 @@ export function transferToRepository(
   });
 }
 
+/**
+ * After `transferFromRepository`, keeps machines that start later from serving the sessions there, which no sign-out reaches any more.
+ * Resolves with whether the app has further sessions in connect-redis' keys.
+ */
+export const departFromRepository = (options: TransferOptions, sessions: number): Promise<boolean> =>
+  withRepository({ ...options, waitMs: options.waitMs + sessions }, (transfer, inTime) => inTime(transfer.depart()));
+
 /** Copies the app's sessions into a log in `folder`. The repository stays as it is. `unreadable`: sessions whose id it does not have. */
 export function transferFromRepository(
   options: TransferOptions,

@@ -9,6 +9,8 @@ export type { SessionOptions } from './middleware/options.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
 export { withSession } from './middleware/with-session.ts';
 export type { RedisSite } from './redis/redis-site.ts';
+export { isStandInId } from './repository/stand-in-id.ts';
+export { Rejection } from './repository/store-errors.ts';
 export type { SchemaOptions } from './request/hidden-attributes.ts';
 export { RequestSession } from './request/request-session.ts';
 export type { Session, SessionCallback, SessionData, SessionMethods } from './request/types.ts';

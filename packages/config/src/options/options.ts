@@ -25,7 +25,7 @@ import { pools } from '../upstreams/pools-reader.ts';
 import { clientLimitOptions } from './client-limit-options.ts';
 import { presets } from './presets.ts';
 import { lifecycleOptions, logOptions } from './process-options.ts';
-import { sessionLimitOptions, sessionLogOptions } from './session-options.ts';
+import { sessionLimitOptions, sessionLogOptions, sessionStoreOptions } from './session-options.ts';
 
 const host = text('<address>', 'a host name or an IP address', /^[0-9A-Za-z.:_%-]{1,253}$/);
 const port = whole(0, 65_535);
@@ -175,6 +175,7 @@ const table = {
     means: 'File of session keys, mode 0600, one per line: the first signs, all verify.',
     effect: 'By default Limpet generates keys at the first start and keeps them in the run directory.',
   },
+  ...sessionStoreOptions,
   ...sessionLogOptions,
   tlsCert: {
     reader: paths,

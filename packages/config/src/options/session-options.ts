@@ -1,5 +1,5 @@
 import { sessionLimitsDefault } from '@limpet/core';
-import { durationOrNever, onOff, path, size, whole } from '../parsing/option-readers.ts';
+import { choice, durationOrNever, onOff, path, size, whole } from '../parsing/option-readers.ts';
 import { formatSize, mib } from '../parsing/quantities.ts';
 import type { OptionTable } from '../parsing/reader.ts';
 import { allTaking } from '../parsing/reader.ts';
@@ -37,6 +37,18 @@ export const sessionLimitOptions = allTaking('restart', {
     effect: 'A higher limit allows more memory use. Existing sessions can still grow, each up to --session-bytes.',
   },
 });
+
+export const sessionStoreOptions = {
+  connectRedis: {
+    reader: choice('auto', 'share', 'move', 'ignore'),
+    byDefault: 'auto',
+    takes: 'restart',
+    means:
+      "What Limpet does with the sessions that connect-redis has in the Redis of --store. share keeps all sessions in its keys, move takes each into Limpet's format when it is used, and ignore leaves them alone.",
+    effect:
+      'While they are shared, machines with connect-redis see the same sessions. auto shares if Redis has sessions of connect-redis before it has any of Limpet, and otherwise moves.',
+  },
+} satisfies OptionTable;
 
 export const sessionLogOptions = {
   keepSessions: {

@@ -38,6 +38,12 @@ export const repositoryTable = {
     status: null,
     text: 'the store needs the package {name}, which is not installed: npm install {name}',
   },
+  LIMPET_OLD_CLIENT: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'the store needs @redis/client {needed} or later, and {version} is installed: run npm install @redis/client@{needed}. If the app uses the package redis, npm keeps an older client for that',
+  },
   LIMPET_SEAL_TOO_LARGE: {
     fault: 'app',
     retryable: false,
@@ -54,7 +60,7 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the store {file} exports no client: its default export has to be a client of ioredis, iovalkey or node-redis (one server), or a function that returns one',
+    text: 'the store {file} exports no client: its default export has to be a client of ioredis, iovalkey or node-redis 5 or later (one server), or a function that returns one',
   },
   LIMPET_OTHER_STORE: {
     fault: 'operator',

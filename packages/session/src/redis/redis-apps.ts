@@ -67,6 +67,18 @@ export class RedisApps {
     return now - Number(fields.get(endedField(app)) ?? Number.NEGATIVE_INFINITY);
   }
 
+  /** A value that all machines of this app share. It has no spaces, because a line with one is that of a key. */
+  async readNote(name: string): Promise<string | undefined> {
+    const { app, fields } = await this.#read();
+    return fields.get(`${name}:${app}`);
+  }
+
+  /** An empty value deletes the note. */
+  async writeNote(name: string, value: string): Promise<void> {
+    const { app } = await this.#read();
+    await this.#table.write([[`${name}:${app}`, value]]);
+  }
+
   async #read() {
     const [fields, now] = await Promise.all([this.#table.read(), this.#table.now()]);
     const keys = [...fields].flatMap(([fingerprint, line]) => {

@@ -136,16 +136,56 @@ export function afterHandshake(
   };
 }
 
+/**
+ * Wraps `send` so that no command reaches a replica, as the specification of Sentinel clients demands: a Sentinel may name a former master.
+ * A Sentinel disconnects the clients of a server whose role it changes, so one check for each connection is enough.
+ */
+function onlyToMaster(
+  client: EventEmitter,
+  send: (words: RedisArgument[]) => Promise<unknown>,
+  report: (error: unknown) => void,
+): typeof send {
+  let isMaster = false;
+  let checked: Promise<void> | null = null;
+  for (const event of ['ready', 'error', 'end'])
+    client.on(event, () => {
+      isMaster = false;
+    });
+  const check = async (): Promise<void> => {
+    const role = await send(['ROLE']).then(
+      (reply) => String((reply as unknown[])[0]),
+      // An ACL need not allow the command.
+      (error) => (/^(?:NOPERM|ERR unknown command) .*role/i.test(reasonOf(error)) ? 'master' : Promise.reject(error)),
+    );
+    isMaster = role === 'master';
+    if (isMaster) return;
+    const error = new Error(
+      'the server that the Sentinels name is a replica, so Limpet waits until they name a master',
+    );
+    report(error);
+    throw error;
+  };
+  return (words) => {
+    if (isMaster) return send(words);
+    checked ??= check().finally(() => {
+      checked = null;
+    });
+    return checked.then(() => send(words));
+  };
+}
+
 /** Connects to one server with node-redis. */
 export function connectServer(
   library: RedisLibrary,
   host: RepositoryHost,
   database: number,
   { socketTo, client: options, clientSideCache, replies, report }: CommonClientOptions,
+  mustBeMaster = false,
 ): RedisConnection & { readonly isReady: boolean } {
   const client = library.createClient({ ...options, database, clientSideCache, socket: socketTo(host) });
   const { renew, close } = stayConnected(client, report);
-  const send = afterHandshake(client, (words) => client.sendCommand(words, replies));
+  const toAny = afterHandshake(client, (words) => client.sendCommand(words, replies));
+  const send = mustBeMaster ? onlyToMaster(client, toAny, report) : toAny;
   const calls = new LivenessProbes();
   return {
     get isReady() {

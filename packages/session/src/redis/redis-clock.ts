@@ -8,7 +8,7 @@ const toleranceMs = 500;
 
 /** What is less exact without each of the commands that a user's ACL may lack. */
 const without = {
-  TIME: 'lifetimes depend on the clock of this machine',
+  TIME: 'lifetimes depend on the clock of this machine, and claimJob fails',
   PTTL: 'a session that is read from Redis shows the time of that read as its last use',
 } as const;
 

@@ -10,13 +10,15 @@ import type {
   VersionWrite,
 } from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
-import { idleTimeoutField, shiftTimes } from '../repository/stored-record.ts';
-import { connectRedisSessions } from './connect-redis.ts';
+import { encodeHead, headField, idleTimeoutField, shiftTimes } from '../repository/stored-record.ts';
+import { ConnectRedisSessions } from './connect-redis.ts';
 import { appField, appKeptMs, RedisApps } from './redis-apps.ts';
 import { RedisClock } from './redis-clock.ts';
+import { departedField, RedisDeparture } from './redis-departure.ts';
 import { idField, sealId, unsealId } from './redis-ids.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
-import { endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
+import { assertServesAllKeys } from './redis-mode.ts';
+import { copyMarkScript, endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
 import type { SendToServer } from './redis-tracking.ts';
 
 export type RedisArgument = string | Buffer;
@@ -72,6 +74,7 @@ export class RedisRepository implements RepositoryClient {
   readonly #clock: RedisClock;
   readonly #prefix: string;
   readonly #apps: RedisApps;
+  readonly #departure: RedisDeparture;
   readonly #redis: RedisConnection;
   readonly #listener: RepositoryListener;
   readonly #invalidations: Invalidations;
@@ -87,10 +90,6 @@ export class RedisRepository implements RepositoryClient {
     this.#listener = listener;
     this.#prefix = prefix;
     this.#macKeys = keys;
-    this.former = connectRedisSessions(
-      (...call) => this.#redis.send(...call).catch((error) => Promise.reject(classifyError(error))),
-      prefix,
-    );
     this.#clock = new RedisClock(
       (key, words) => this.#redis.send(key ?? prefix, true, words),
       (text) => this.#sayOnce(text),
@@ -100,6 +99,15 @@ export class RedisRepository implements RepositoryClient {
       read: async () => new Map([...(await this.#hash(table))].map(([field, value]) => [field, String(value)])),
       write: (fields) => this.#run(tableScript, [table], [this.#time(Date.now() + appKeptMs), ...fields.flat()]),
       now: () => this.#clock.now(),
+    });
+    this.#departure = new RedisDeparture(this.#apps);
+    this.former = new ConnectRedisSessions({
+      redis: () => this.#redis,
+      apps: this.#apps,
+      clock: this.#clock,
+      ownPrefix: prefix,
+      hasOwnSessions: () => this.#hasSessions(),
+      sayOnce: (text) => this.#sayOnce(text),
     });
     this.#invalidations = new Invalidations(listener, {
       servers: () => new Map(this.#redis.tracking?.servers()),
@@ -123,24 +131,62 @@ export class RedisRepository implements RepositoryClient {
     return this.#load(this.nameOf(id));
   }
 
-  async *list(): AsyncGenerator<StoredVersion> {
+  loadDeparted(id: SessionId): Promise<StoredVersion | null> {
+    return this.#load(this.nameOf(id), true);
+  }
+
+  async loadNamed(name: string): Promise<StoredVersion | null> {
+    return name.startsWith(`${this.#prefix}{`) ? await this.#load(name) : null;
+  }
+
+  async depart(): Promise<void> {
+    await this.#departure.announce();
+    for await (const keys of this.#ownKeys())
+      await Promise.all(keys.map((key) => this.#run(copyMarkScript, [key], [departedField])));
+  }
+
+  async #hasSessions(): Promise<boolean> {
+    for await (const keys of this.#ownKeys()) if (keys.length > 0) return true;
+    return false;
+  }
+
+  /** The keys of this app's sessions and tombstones. */
+  async *#ownKeys(): AsyncGenerator<readonly string[]> {
+    const owns = await this.#apps.owns();
+    for await (const keys of this.#keys()) {
+      const apps = await Promise.all(keys.map((key) => this.#read(key, ['HGET', key, appField])));
+      yield keys.filter((_, at) => owns(apps[at]?.toString()));
+    }
+  }
+
+  async *list(): AsyncGenerator<StoredVersion & { readonly name: string }> {
     const owns = await this.#apps.owns();
     for await (const keys of this.#keys()) {
       for (const [at, stored] of (await Promise.all(keys.map((key) => this.#load(key)))).entries()) {
         const [app, sealed, key = ''] = [stored?.fields.get(appField), stored?.fields.get(idField), keys[at]];
         const id = sealed && unsealId(sealed, key, this.#macKeys).find((one) => this.nameOf(one) === key);
-        if (stored !== null && owns(app && word(app).toString())) yield { ...stored, id };
+        if (stored !== null && owns(app && word(app).toString())) yield { ...stored, id, name: key };
       }
     }
   }
 
-  async #load(key: string): Promise<StoredVersion | null> {
+  async #load(key: string, withDeparted = false): Promise<StoredVersion | null> {
     if (this.#clock.isUnknown) await this.#clock.measure();
     const [hash, endsAt] = await Promise.all([this.#hash(key), this.#clock.endOf(key)]);
     const { pendingFlush } = this.#invalidations;
-    if (hash.size === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key));
+    if (hash.size === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key, withDeparted));
     const mark = hash.get(markField)?.toString();
     hash.delete(markField);
+    if (
+      mark !== undefined &&
+      !withDeparted &&
+      hash.get(departedField)?.toString() === mark &&
+      (await this.#departure.holds())
+    ) {
+      // With another time of creation, no worker takes this for a tombstone that Redis has lost when the session is back.
+      const head = encodeHead({ createdAt: 1, expiresAt: endsAt ?? Date.now(), deleted: true });
+      return { mark, fields: new Map([[headField, head]]), endsAt };
+    }
     // Copied, because a slice would keep the whole reply buffer in memory.
     const fields = new Map([...hash].map(([field, value]) => [field, new Uint8Array(value)]));
     return mark === undefined ? null : { mark, fields: shiftTimes(fields, -this.#clock.aheadMs), endsAt };
@@ -176,6 +222,7 @@ export class RedisRepository implements RepositoryClient {
 
   async check(): Promise<void> {
     await this.#redis.ping().catch(this.#fail);
+    await assertServesAllKeys(this.#redis, this.#prefix);
     await this.#announce();
     await this.#extendMarker(await this.#createMarker(0));
   }
@@ -195,6 +242,7 @@ export class RedisRepository implements RepositoryClient {
     this.#announceAtMs = performance.now() + announceEveryMs;
     await this.#clock.measure();
     if (await this.#apps.announce()) this.#sayOnce(otherKeys);
+    await this.#departure.holds();
     const memory = String(await this.#redis.send(this.#prefix, true, ['INFO', 'memory']).catch(() => ''));
     const policy = /^maxmemory_policy:((?:allkeys|volatile)-\w+)/m.exec(memory)?.[1];
     if (policy !== undefined && !/^maxmemory:0\b/m.test(memory)) this.#sayOnce(evicts(policy));
@@ -234,13 +282,7 @@ export class RedisRepository implements RepositoryClient {
       if (value === null || !matches(value)) return false;
       const hash = await this.#hash(key);
       if (!owns(hash.get(appField)?.toString())) return false;
-      const lifeMs = readIdleTimeout(hash.get(idleTimeoutField)) ?? 0;
-      // A unique version stamp, so that every process that has cached the session notices the change.
-      const name = `ended-${randomBytes(12).toString('hex')}`;
-      const reply = await this.#run(endScript, [key], [name, this.#time(endsAt + lifeMs)]);
-      // Redis tells only the others.
-      this.#listener.changed(key);
-      return reply === 1;
+      return await this.#end(key, hash, endsAt);
     };
     for await (const keys of this.#keys()) {
       for (let at = 0; at < keys.length; at += keysPerScript) {
@@ -251,13 +293,27 @@ export class RedisRepository implements RepositoryClient {
     }
   }
 
+  async endNamed(name: string, endsAt: number): Promise<void> {
+    await this.#end(name, await this.#hash(name), endsAt);
+  }
+
+  async #end(key: string, hash: ReadonlyMap<string, Buffer>, endsAt: number): Promise<boolean> {
+    const lifeMs = readIdleTimeout(hash.get(idleTimeoutField)) ?? 0;
+    // A unique version stamp, so that every process that has cached the session notices the change.
+    const name = `ended-${randomBytes(12).toString('hex')}`;
+    const reply = await this.#run(endScript, [key], [name, this.#time(endsAt + lifeMs)]);
+    // Redis tells only the others.
+    this.#listener.changed(key);
+    return reply === 1;
+  }
+
   close(): Promise<void> {
     this.#isClosed = true;
     return this.#redis.close();
   }
 
   readonly #fail = (cause: unknown): never => {
-    const error = classifyError(cause);
+    const error = classifyError(cause, this.#prefix);
     // Replies begin with a code. The connection reports its own errors, with a better reason than its commands get.
     if (/^[A-Z]{3,} /.test(error.message)) this.#listener.trouble(error.message);
     throw error;

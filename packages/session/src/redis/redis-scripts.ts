@@ -7,7 +7,7 @@ export interface Script {
 }
 
 /** An error in `body` becomes the reply as it is: client libraries look for READONLY at its start. */
-function script(body: string): Script {
+export function script(body: string): Script {
   const text = `local isDone, result = pcall(function()${guard}${body}
 end)
 if isDone or type(result) == 'table' then return result end
@@ -93,6 +93,11 @@ for at = 2, #ARGV, 2 do
   elseif call('HGET', KEYS[1], ARGV[at]) ~= ARGV[at + 1] then call('HSET', KEYS[1], ARGV[at], ARGV[at + 1]) end
 end
 return call('PEXPIREAT', KEYS[1], ARGV[1])`);
+
+/** ARGV: a field, which gets the session's present version. */
+export const copyMarkScript = script(`
+local mark = call('HGET', KEYS[1], 'mark')
+return mark and call('HSET', KEYS[1], ARGV[1], mark)`);
 
 /** Ends a session whatever its version. ARGV: the name of the new version, expiry. Returns 1 if the session was live. */
 export const endScript = script(`${clear}

@@ -61,7 +61,11 @@ export function connectSentinels(
     else if (master === null || epoch > master.epoch || (!master.connection.isReady && !isNamed(master.address))) {
       master?.connection.close().catch(() => {});
       invalidations.lost();
-      master = { address: addressOf(host), epoch, connection: connectServer(library, host, place.database, shared) };
+      master = {
+        address: addressOf(host),
+        epoch,
+        connection: connectServer(library, host, place.database, shared, true),
+      };
       markFound();
     }
   }

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { classifyError, isSetupFault, reasonOf } from '../repository/store-errors.ts';
 import { fingerprintOf } from './redis-apps.ts';
 import type { ConnectRedis, RedisArgument, RedisConnection } from './redis-repository.ts';
+import { script } from './redis-scripts.ts';
 
 /** How long entries stay in the stream. A reader that is further behind misses some. */
 const keptMs = 5_000;
@@ -14,25 +16,25 @@ const entriesPerRead = 200;
 
 /** Gives `key` to the machine ARGV[1] for ARGV[2] milliseconds, with only such commands as sessions need. */
 const hold = `
-local time = redis.call('TIME')
+local time = call('TIME')
 local function hold(key)
-  redis.call('HSET', key, 'machine', ARGV[1])
-  redis.call('PEXPIREAT', key, string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2]))
+  call('HSET', key, 'machine', ARGV[1])
+  call('PEXPIREAT', key, string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2]))
 end`;
 
 /** KEYS: one for each session key, so that machines exclude each other while those are replaced. */
-const claimScript = `${hold}
+const claimScript = script(`${hold}
 for _, key in ipairs(KEYS) do
-  if (redis.call('HGET', key, 'machine') or ARGV[1]) ~= ARGV[1] then return 0 end
+  if (call('HGET', key, 'machine') or ARGV[1]) ~= ARGV[1] then return 0 end
 end
 for _, key in ipairs(KEYS) do hold(key) end
-return 1`;
+return 1`).text;
 
 /** Returns the machine that ran it last. */
-const visitScript = `${hold}
-local last = redis.call('HGET', KEYS[1], 'machine')
+const visitScript = script(`${hold}
+local last = call('HGET', KEYS[1], 'machine')
 hold(KEYS[1])
-return last`;
+return last`).text;
 
 export interface SiteOptions {
   /** The same in all processes of this cluster, and in no other. */
@@ -116,9 +118,11 @@ export class RedisSite {
     }
   }
 
-  async #run(script: string, keys: readonly string[], lifeMs: number): Promise<unknown> {
-    const words = ['EVAL', script, String(keys.length), ...keys, this.#machine, String(Math.ceil(lifeMs))];
-    return send(await this.#redis, keys[0] ?? '', words);
+  async #run(text: string, keys: readonly string[], lifeMs: number): Promise<unknown> {
+    const words = ['EVAL', text, String(keys.length), ...keys, this.#machine, String(Math.ceil(lifeMs))];
+    return send(await this.#redis, keys[0] ?? '', words).catch((error) =>
+      Promise.reject(classifyError(error, this.#prefix)),
+    );
   }
 
   /** The sessions' connection reports the state of Redis, so these do not. */
@@ -147,7 +151,7 @@ async function retry(attempt: () => Promise<unknown>, forMs: number): Promise<un
     try {
       return await attempt();
     } catch (error) {
-      if (performance.now() > endsAtMs) throw error;
+      if (performance.now() > endsAtMs || isSetupFault(reasonOf(error))) throw error;
     }
   }
 }

@@ -1,4 +1,5 @@
 import type { SessionId } from '@limpet/core';
+import type { StoredSession } from '../store/stored-session.ts';
 
 /** A session's fields by name (stored-record.ts). */
 export type StoredFields = ReadonlyMap<string, Uint8Array>;
@@ -47,14 +48,40 @@ export interface RecordedUse extends Pick<VersionWrite, 'set' | 'touchedAt' | 'e
   readonly idleTimeout: Uint8Array | undefined;
 }
 
-/** The sessions that the app's former store has left on the same server. `store` is the name of an adopted store. */
+/** The values of `--connect-redis`. */
+export type WantedFormerUse = 'auto' | 'share' | 'move' | 'ignore';
+
+/** `watch`: Redis has had no sessions at all. The first that the app opens in connect-redis' keys makes it `share`. */
+export type FormerUse = 'watch' | 'share' | 'move' | 'ignore';
+
+export interface FormerSession {
+  readonly sid: string;
+  readonly session: StoredSession;
+  remove(): Promise<unknown>;
+}
+
+/** The sessions that connect-redis keeps on the same server. `stores` are the names of an adopted store. */
 export interface FormerStoreSessions {
-  find(
-    sid: string,
-    stores: readonly string[],
-  ): Promise<{ json: string; leftMs: number; remove(): Promise<unknown> } | null>;
-  /** `find` returns none for this store any more. */
-  close(store: string): Promise<unknown>;
+  readonly use: FormerUse;
+  /** Resolves when `use` follows from what the server has. */
+  readonly decided: Promise<void>;
+  /** Changes nothing on the server, and waits for it as long as it takes. Rejects if that denies what the operator has asked for. */
+  decide(wanted: WantedFormerUse): Promise<void>;
+  /** The app has a store that Limpet adopts. Without one, no such session is the app's. */
+  adopted(): void;
+  /** Whether the app's machines write new sessions there. */
+  isShared(): Promise<boolean>;
+  find(sid: string, stores: readonly string[]): Promise<FormerSession | null>;
+  /** Whether this process has lately found or saved the session. */
+  knows(sid: string): boolean;
+  /** These two resolve with false if the session must exist, and does not. */
+  save(sid: string, json: string, lifeMs: number, mustExist: boolean): Promise<boolean>;
+  prolong(sid: string, lifeMs: number): Promise<boolean>;
+  remove(sid: string): Promise<unknown>;
+  /** Yields some sessions perhaps twice. */
+  list(stores: readonly string[]): AsyncIterable<FormerSession>;
+  /** `find` returns none of the present sessions for this store any more. */
+  clear(store: string, isOwn: (sid: string) => boolean): Promise<void>;
 }
 
 /** Receives the repository's events, in order with the replies on the same connection. */
@@ -103,7 +130,14 @@ export interface RepositoryClient {
    */
   endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncIterable<string>;
   /** Yields every session of this app, some perhaps twice. Absent if the repository cannot be searched. */
-  list?(): AsyncIterable<StoredVersion>;
+  list?(): AsyncIterable<StoredVersion & { readonly name: string }>;
+  /** These two take a name from `list`, for a session whose id is unknown. `endsAt` is as for `endAll`. */
+  loadNamed?(name: string): Promise<StoredVersion | null>;
+  endNamed?(name: string, endsAt: number): Promise<unknown>;
+  /** The site has left the repository. To a client that starts afterwards, each present session has ended until it is written again. */
+  depart?(): Promise<void>;
+  /** Like `load`, but with the sessions that `depart` hides. */
+  loadDeparted?(id: SessionId): Promise<StoredVersion | null>;
   readonly former?: FormerStoreSessions;
   close(): Promise<void>;
 }

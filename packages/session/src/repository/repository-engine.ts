@@ -15,13 +15,15 @@ import {
   storeRejections,
   tombstoneKeptMs,
 } from '@limpet/core';
+import { encode } from '../codec/codec.ts';
 import { type Engine, gone, MissingSessionCounter, type SessionHandle, type Verdict } from '../engine/engine.ts';
 import { CachedSession } from './cached-session.ts';
-import type { RepositoryClient } from './contract.ts';
+import type { RepositoryClient, WantedFormerUse } from './contract.ts';
 import { ExpiryRefresher } from './expiry-refresher.ts';
 import { Lease, outwaitLeases } from './lease.ts';
 import { Loader } from './loader.ts';
 import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
+import { isStandInId, nameOfStandIn, standInFor } from './stand-in-id.ts';
 import { isSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
 import { attributeField } from './stored-record.ts';
@@ -155,6 +157,12 @@ export class RepositoryEngine implements Engine {
       if (fault !== undefined || lastError !== undefined || performance.now() > untilMs) return fault ?? null;
       await new Promise((resolve) => setTimeout(resolve, checkAgainMs));
     }
+  }
+
+  /** Returns why Redis denies what `wanted` needs, or null. It does not wait long for a Redis that is down or very large. */
+  async decideFormerUse(wanted: WantedFormerUse): Promise<string | null> {
+    const decided = this.former?.decide(wanted).then(() => null, reasonOf) ?? Promise.resolve(null);
+    return this.troubles.lastError === undefined ? await this.#timeouts.within(checkMs, decided, () => null) : null;
   }
 
   /** Counts only this process's cache. */
@@ -322,19 +330,41 @@ export class RepositoryEngine implements Engine {
   async endAll(attribute: string, matches: (value: Encoded) => boolean): Promise<number> {
     const endsAt = Math.floor(this.#now()) + tombstoneKeptMs(this.#options);
     let sessions = 0;
+    // First, because a session moves only from there to here.
+    for await (const { session, remove } of (attribute.startsWith('$') ? null : this.former?.list([])) ?? []) {
+      const value: unknown = Object.hasOwn(session, attribute) ? session[attribute] : undefined;
+      if (value !== undefined && matches(encode(attribute, value)) && (await remove()) === 1) sessions += 1;
+    }
     for await (const _ of this.#client.endAll(attributeField(attribute), matches, endsAt)) sessions += 1;
     await outwaitLeases(this.#client.leaseMs);
     return sessions;
   }
 
-  /** The live sessions of the whole repository whose attributes `isWanted` accepts. Null if it cannot be searched. */
+  /** The live sessions of the whole repository whose attributes `isWanted` accepts, some under a stand-in for their id. Null if it cannot be searched. */
   async list(isWanted: (attributes: SessionHandle['attributes']) => boolean): Promise<SessionHandle[] | null> {
     if (this.#client.list === undefined) return null;
     if (this.#health.isCutOff) throw this.#notLoaded();
     const found = new Map<SessionId, SessionHandle>();
-    for await (const one of this.transfer.read())
-      if (one !== null && isWanted(one[0].attributes)) found.set(one[0].id, one[0]);
+    const { transfer } = this;
+    for await (const stored of this.#client.list()) {
+      const record = transfer.decode(
+        stored.id ?? this.#cache.named(stored.name)?.id ?? standInFor(stored.name),
+        stored,
+      );
+      if (!record.deleted && isWanted(record.attributes)) found.set(record.id, record);
+    }
     return [...found.values()];
+  }
+
+  async findByStandIn(id: string): Promise<SessionHandle | null> {
+    const stored = isStandInId(id) ? await this.#client.loadNamed?.(nameOfStandIn(id)) : null;
+    return stored ? this.transfer.decode(id as SessionId, stored) : null;
+  }
+
+  /** For a session that `findByStandIn` has found. */
+  async endByStandIn(id: string): Promise<void> {
+    await this.#client.endNamed?.(nameOfStandIn(id), Math.floor(this.#now()) + tombstoneKeptMs(this.#options));
+    await outwaitLeases(this.#client.leaseMs);
   }
 
   get transfer(): SessionTransfer {

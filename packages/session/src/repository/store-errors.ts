@@ -30,7 +30,7 @@ const rejections: readonly (readonly [RegExp, StoreRejection])[] = [
 
 /** Whether no wait can mend this error: the login, a permission, a command, the URL or the certificate is wrong. */
 export const isSetupFault = (reason: string): boolean =>
-  /\b(?:NOPERM|NOAUTH|WRONGPASS|NOPROTO|certificate)\b|^ERR (?:unknown command|DB index|SELECT is not|No such master|.*cluster support)/.test(
+  /\b(?:NOPERM|NOAUTH|WRONGPASS|NOPROTO|certificate)\b|^MOVED |^ERR (?:unknown command|DB index|SELECT is not|No such master|.*cluster support)/.test(
     reason,
   );
 
@@ -47,9 +47,19 @@ export function reasonOf(error: unknown): string {
     .trim();
 }
 
-/** A Rejection if `error` is such a reply of Redis or memcached, otherwise a plain Error. */
-export function classifyError(error: unknown): Error {
-  const reply = reasonOf(error);
+/** Adds the remedy to the replies of Redis that lack one. It leaves out their details, so that each is reported once. */
+function explain(reply: string, prefix: string | undefined): string {
+  if (reply.startsWith('MOVED '))
+    return 'MOVED to another server: this is a Redis Cluster, so add ?cluster to the URL, or give Limpet a client for Clusters';
+  const isKeyDenied = /\bNOPERM\b.* access .*\bkeys?\b|can't access at least one of the keys/.test(reply);
+  return isKeyDenied && prefix !== undefined
+    ? `NOPERM this user may not use the keys that begin with ${prefix}: add ~${prefix}* to its ACL`
+    : reply;
+}
+
+/** A Rejection if `error` is such a reply of Redis or memcached, otherwise a plain Error. `prefix` is that of the command's key. */
+export function classifyError(error: unknown, prefix?: string): Error {
+  const reply = explain(reasonOf(error), prefix);
   const [, reason] = rejections.find(([pattern]) => pattern.test(reply)) ?? [];
   return reason === undefined ? new Error(reply) : new Rejection(reason, reply);
 }

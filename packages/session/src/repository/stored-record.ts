@@ -54,7 +54,7 @@ function splitResponse(bytes: Uint8Array): { readonly words: readonly string[]; 
   return { words, response: end === -1 ? null : bytes.slice(end + 1) };
 }
 
-export const encodeHead = ({ createdAt, expiresAt, deleted }: WorkingRecord): Uint8Array =>
+export const encodeHead = ({ createdAt, expiresAt, deleted }: ReturnType<typeof decodeHead>): Uint8Array =>
   text([createdAt, expiresAt, deleted ? 'ended' : 'lives']);
 
 export function decodeHead(fields: StoredFields): Pick<WorkingRecord, 'createdAt' | 'expiresAt' | 'deleted'> {

@@ -35,21 +35,33 @@ export class SessionTransfer {
     }
   }
 
+  decode(id: SessionId, stored: StoredVersion): WorkingRecord {
+    const record = decodeRecord(id, stored, 0);
+    record.touchedAt = this.#parts.lastUseOf(record, stored);
+    return record;
+  }
+
   /** Yields each live session of this app with its stored version, and null for one whose id the repository does not have. */
   async *read(): AsyncGenerator<readonly [record: WorkingRecord, mark: string] | null> {
     for await (const stored of this.#parts.client.list?.() ?? []) {
-      const record = decodeRecord(stored.id ?? ('' as SessionId), stored, 0);
-      record.touchedAt = this.#parts.lastUseOf(record, stored);
+      const record = this.decode(stored.id ?? ('' as SessionId), stored);
       if (!record.deleted) yield stored.id === undefined ? null : [record, stored.mark];
     }
   }
 
-  /** Stores the session, unless the repository has another version than `copied` or one of a transfer. Null ends it. */
+  /** Hides the app's sessions from machines that start later. Resolves with whether connect-redis' keys have some that no transfer copies. */
+  async depart(): Promise<boolean> {
+    const { client } = this.#parts;
+    await client.depart?.();
+    return (await client.former?.isShared()) ?? false;
+  }
+
+  /** Stores the session, unless the repository has another version than `copied` or one of a transfer. Null ends it, in any version. */
   async write(id: SessionId, session: WorkingRecord | null, copied: string | undefined): Promise<void> {
     const { client, endOf } = this.#parts;
-    const stored = await client.load(id);
+    const stored = await (client.loadDeparted?.(id) ?? client.load(id));
     const former = stored === null ? null : parseMark(stored.mark);
-    if (stored !== null && stored.mark !== copied && !former?.by.startsWith(transferredBy)) return;
+    if (session !== null && stored !== null && stored.mark !== copied && !former?.by.startsWith(transferredBy)) return;
     const record = session === null ? stored && decodeRecord(id, stored, Date.now()) : workingRecord(session);
     if (record === null || record.deleted) return;
     const version = Math.max(record.mark.version, former?.version ?? 0);
@@ -61,7 +73,7 @@ export class SessionTransfer {
       encodeRecord(record),
       record,
     ];
-    await client.write(id, {
+    const result = await client.write(id, {
       from,
       mark,
       set,
@@ -71,5 +83,6 @@ export class SessionTransfer {
       endsAt: endOf(record),
       replaces: null,
     });
+    if (result === 'conflict' && session === null) await this.write(id, session, copied);
   }
 }

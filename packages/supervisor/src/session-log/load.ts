@@ -7,6 +7,7 @@ import {
   bytesOfLogs,
   type CopyReport,
   copyLogs,
+  departFromRepository,
   importSavedSessions,
   type SessionFilter,
   transferFromRepository,
@@ -54,7 +55,7 @@ interface LoadSummary extends CopyReport {
   readonly missing: number;
   readonly isIncomplete?: boolean;
   /** To be called once the new log is the current one. */
-  readonly commit?: () => void;
+  readonly commit?: () => Promise<void>;
   readonly damaged: readonly { readonly path: string; readonly why: string }[];
 }
 
@@ -136,7 +137,19 @@ async function copyOrReturn(
   try {
     const transfer = { ...options, repository, keys: keys.macKeys, waitMs: fromRedisMs };
     const { copies, unreadable, ...loaded } = await transferFromRepository(transfer, to, filter);
-    return { ...loaded, missing: unreadable, damaged: [], commit: () => record('log', copies) };
+    const commit = async (): Promise<void> => {
+      record('log', copies);
+      const message = await departFromRepository(transfer, Object.keys(copies).length + unreadable).then(
+        (isShared) =>
+          isShared
+            ? `the sessions in connect-redis' keys stay in ${repository}, and their users are signed out here. To keep them, first run with that store and --connect-redis move until they have all been used`
+            : null,
+        (error) =>
+          `${repository} still offers the sessions to other machines, also after a sign-out here (${reasonOf(error)}): when you return to it, start this machine first`,
+      );
+      if (message !== null) emit({ kind: 'warning', message });
+    };
+    return { ...loaded, missing: unreadable, damaged: [], commit };
   } catch (error) {
     const message = `the sessions stay in ${repository}, and their users are signed out here: ${reasonOf(error)}. A start with that store serves them again`;
     emit({ kind: 'warning', message });
@@ -215,7 +228,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
     await syncTree(path);
     syncFolder(directory);
     writeCurrent(run, path);
-    loaded.commit?.();
+    await loaded.commit?.();
   } catch (error) {
     if (readCurrent(run) !== path) removeLogFolder(path, run);
     signal?.throwIfAborted();

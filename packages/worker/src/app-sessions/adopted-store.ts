@@ -12,6 +12,7 @@ import {
 } from '@limpet/core';
 import {
   encode,
+  isStandInId,
   rejectUnsafe,
   type SessionHandle,
   SessionStore,
@@ -25,8 +26,9 @@ import { LogEngine } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { ClusterEngine } from './cluster-engine.ts';
-import { FormerSessions } from './former-sessions.ts';
+import { FormerSessions, type SessionCalls } from './former-sessions.ts';
 import type { PrimaryCalls } from './primary-calls.ts';
+import { withStandInIds } from './stand-in-ids.ts';
 import { hasName, type StoreIdentity } from './store-identity.ts';
 
 /** In place of no absolute limit. The session log has 32 bits for the second at which a session ends. */
@@ -67,6 +69,8 @@ function invitesSharedCaches(response: ServerResponse): boolean {
 /** Limpet's sessions in the place of one memory store of the app. */
 export class AdoptedStore {
   readonly sessions: SessionStore;
+  /** Takes the app's calls for one session. Unless the store is Redis, it is `sessions`. */
+  readonly calls: SessionCalls;
   readonly identity: StoreIdentity;
   readonly #options: AdoptedStoreOptions;
   readonly #engine: ClusterEngine;
@@ -101,11 +105,16 @@ export class AdoptedStore {
       // The headers of an unchanged app stay as they are, unless they would hand its session cookie to other users.
       privateCookie: (response) => (invitesSharedCaches(response) ? cookieName : undefined),
     };
-    const former = store.repository?.former && new FormerSessions(store.repository, own, identity.names);
-    const withFormer =
-      former && new ClusterEngine({ engine: local, calls, isLocal, absoluteMs, takeOver: (id) => former.takeOver(id) });
-    this.#former = former;
-    this.sessions = new SessionStore({ ...own, engine: () => withFormer ?? engine });
+    const { repository } = store;
+    const former = repository?.former;
+    const takeOver = async (id: SessionId): Promise<boolean> => (await this.#former?.takeOver(id)) ?? false;
+    const withFormer = former && new ClusterEngine({ engine: local, calls, isLocal, absoluteMs, takeOver });
+    const sessions = new SessionStore({ ...own, engine: () => withFormer ?? engine });
+    [this.sessions, this.calls] = [sessions, sessions];
+    if (!repository || former === undefined) return;
+    const times = { idleMs: hasIdle ? welcome.idleMs : idleMs, deadlineMs: welcome.deadlineMs };
+    this.#former = new FormerSessions({ repository, former, rules: own, identity, sessions, ...times });
+    this.calls = withStandInIds(this.#former, sessions, repository, identity.names);
   }
 
   /** False for the ids of a generator that is not safe in several processes. Their sessions stay in the memory store. */
@@ -116,6 +125,7 @@ export class AdoptedStore {
 
   /** The id for a new session. It is placed with the one that the balancer has routed by, so that all sessions of a user are on one node. */
   generateId(request: IncomingMessage | undefined): string {
+    if (this.#former?.isShared) return this.#former.generateId();
     const id = this.#engine.mint((request && contextOf(request)?.session) ?? null);
     this.sessions.generated(request, id, id);
     return id;
@@ -127,14 +137,17 @@ export class AdoptedStore {
     if (typeof sid !== 'string') return sid;
     if (this.#ownIds !== 'repeated' && !isRandomId(sid)) this.#ownIds = 'short';
     else if (this.#ownIds === 'unknown') this.#ownIds = generate() === sid ? 'repeated' : 'random';
-    if (this.keeps(sid)) this.sessions.generated(request, this.#derive(sid), sid);
+    if (this.keeps(sid) && !this.#former?.isShared) this.sessions.generated(request, this.#derive(sid), sid);
     return sid;
   }
 
   /** Adds the sessions of all nodes to those of the memory store, the oldest first, by the keys that the app knows. */
   all(inMemory: Promise<Record<string, unknown>>, callback?: StoreCallback<Record<string, unknown>>): void {
     this.sessions.list(async (show) => {
+      // First, because a session moves only from there to Limpet.
+      const former = await this.#former?.list();
       const [kept, found] = await Promise.all([this.#list(), inMemory]);
+      for (const [sid, session] of former ?? []) found[sid] = session;
       for (const copy of kept.sort((a, b) => a.createdAt - b.createdAt)) {
         const session = show(copy);
         if (session !== null) found[sidOf(copy)] = session;
@@ -148,8 +161,9 @@ export class AdoptedStore {
     const { names, isExclusive } = this.identity;
     const endEach = async (): Promise<void> => {
       const all = await this.#list();
-      while (all.length > 0)
-        await Promise.all(all.splice(-endsAtOnce).map(({ id }) => rejectUnsafe(this.sessions.commits.end(id, null))));
+      const end = ({ id }: SessionHandle): unknown =>
+        isStandInId(id) ? store.repository?.endByStandIn(id) : rejectUnsafe(this.sessions.commits.end(id, null));
+      while (all.length > 0) await Promise.all(all.splice(-endsAtOnce).map(end));
     };
     const endAll = async (): Promise<void> => {
       for (const name of names)
@@ -157,7 +171,7 @@ export class AdoptedStore {
           await store.endAll(label, encode(label, name));
     };
     this.sessions.clear(async () => {
-      await this.#former?.close();
+      await this.#former?.clear();
       await (isExclusive ? endAll() : endEach());
     }, callback);
   }

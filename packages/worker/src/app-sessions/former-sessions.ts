@@ -1,30 +1,228 @@
-import type { SessionId } from '@limpet/core';
-import { type Engine, type RepositoryEngine, SessionStore, type StoredSession, type StoreRules } from '@limpet/session';
+import { createHash, randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LimpetError, type SessionId } from '@limpet/core';
+import {
+  type Engine,
+  Rejection,
+  type RepositoryEngine,
+  SessionStore,
+  type StoreCallback,
+  type StoredSession,
+  type StoreRules,
+} from '@limpet/session';
+import type { StoreIdentity } from './store-identity.ts';
 
 /** How many of the app's keys are remembered between deriving an id and opening it. */
 const keysMax = 1_000;
+const againMs = 50;
+
+/** The calls of a store that name one session. */
+export type SessionCalls = Pick<SessionStore, 'get' | 'set' | 'compareAndSet' | 'touch' | 'destroy'>;
+
+type FormerStore = NonNullable<RepositoryEngine['former']>;
+
+export interface FormerSessionsOptions {
+  readonly repository: RepositoryEngine;
+  readonly former: FormerStore;
+  /** Those of the adopted store, with an engine that does not call `takeOver`. */
+  readonly rules: StoreRules;
+  readonly identity: StoreIdentity;
+  /** Limpet's own sessions of the store. */
+  readonly sessions: SessionStore;
+  /** How long a session without a lifetime lives after its last use. */
+  readonly idleMs: number;
+  readonly deadlineMs: number;
+}
+
+/** Begins the ids that Limpet makes for connect-redis' keys. A digest of the store follows, so that no other store opens them. */
+const sharedIdStart = 'limpet_';
 
 /**
- * Takes a session over from connect-redis when the repository does not have it, and then deletes it there. So an app that drops that store
- * keeps its users, and a session that has ended here does not come back.
+ * The sessions of an app that has dropped connect-redis. While the keys are shared, this reads and writes them as connect-redis does, so
+ * there is one copy of each session, which both sides see. Afterwards it moves each session into Limpet's format at its next use.
  */
-export class FormerSessions {
-  readonly #repository: RepositoryEngine;
-  readonly #names: readonly string[];
-  readonly #store: SessionStore;
+export class FormerSessions implements SessionCalls {
+  readonly #options: FormerSessionsOptions;
+  readonly #former: FormerStore;
+  readonly #sessions: SessionStore;
+  readonly #mover: SessionStore;
+  readonly #idStart: string;
   readonly #keys = new Map<SessionId, string>();
+  /** The ids that the app has destroyed, until `takeOver` has looked for them. */
+  readonly #ending = new Set<string>();
 
-  /** `rules` are those of the adopted store, with the engine that `open` falls back from. */
-  constructor(repository: RepositoryEngine, rules: StoreRules, names: readonly string[]) {
+  constructor(options: FormerSessionsOptions) {
+    const { repository, rules, identity } = options;
     const engine = rules.engine();
     const create: Engine['create'] = (id, request) => repository.record(id) ?? engine.create(id, request);
     // A tombstone stays, although a `set` of the app would replace it.
     const careful: Engine = new Proxy(engine, {
       get: (_, name: keyof Engine) => (name === 'create' ? create : (engine[name] as () => unknown)?.bind(engine)),
     });
-    this.#repository = repository;
-    this.#names = names;
-    this.#store = new SessionStore({ ...rules, engine: () => careful, sharesObjects: false });
+    this.#options = options;
+    this.#former = options.former;
+    this.#sessions = options.sessions;
+    this.#mover = new SessionStore({ ...rules, engine: () => careful, sharesObjects: false });
+    this.#idStart = sharedIdStart + createHash('sha256').update(identity.place).digest('hex').slice(0, 8);
+    this.#former.adopted();
+  }
+
+  /** Stores that the app makes for each tenant cannot share one prefix, so they only take sessions over. */
+  get #use(): FormerStore['use'] {
+    return this.#options.identity.isExclusive || this.#former.use === 'ignore' ? this.#former.use : 'move';
+  }
+
+  /** Whether new sessions go to connect-redis' keys. */
+  get isShared(): boolean {
+    return this.#use === 'share';
+  }
+
+  generateId(): string {
+    return this.#idStart + randomBytes(24).toString('base64url');
+  }
+
+  /** Whether connect-redis may have a session of this store under `sid`. */
+  #mayHave(sid: string): boolean {
+    if (sid.startsWith(sharedIdStart)) return sid.startsWith(this.#idStart);
+    return this.#options.rules.engine().parse(sid) === null;
+  }
+
+  #isCached(sid: string): boolean {
+    const id = this.#options.rules.idOf(sid);
+    return id !== null && this.#options.repository.record(id) !== null;
+  }
+
+  /** Whether a write goes to connect-redis' key. A session in Limpet's format is cached while a request uses it. */
+  #writesKey(sid: string): boolean {
+    return this.isShared && this.#mayHave(sid) && (this.#former.knows(sid) || !this.#isCached(sid));
+  }
+
+  #find(sid: string): ReturnType<FormerStore['find']> {
+    return this.#former.find(sid, this.#options.identity.names);
+  }
+
+  get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+    const use = this.#use;
+    const fromKey = (otherwise: () => void): void =>
+      this.#run(
+        () => this.#find(sid),
+        callback,
+        (found) => (found === null ? otherwise() : callback(null, found.session)),
+      );
+    if (use === 'ignore' || !this.#mayHave(sid)) this.#sessions.get(sid, callback);
+    // A move deletes the key last, so in this order no session is missed.
+    else if (use === 'share') fromKey(() => this.#sessions.get(sid, callback));
+    // `takeOver` moves the session, unless Limpet learns meanwhile that the keys are shared.
+    else
+      this.#sessions.get(sid, (error, session) => {
+        if (error || session !== null || this.#isCached(sid) || this.#use === 'move') callback(error, session);
+        else fromKey(() => callback(null, null));
+      });
+  }
+
+  set(...[sid, session, callback, options]: Parameters<SessionStore['set']>): void {
+    if (!this.#writesKey(sid)) this.#sessions.set(sid, session, callback, options);
+    else {
+      // A request that overlaps a sign-out must not bring its middleware's session back. The app's own object creates one.
+      const mustExist = this.#former.knows(sid) && Object.getPrototypeOf(session) !== Object.prototype;
+      this.#save(sid, session, mustExist, callback, (isMoved) =>
+        isMoved ? this.#sessions.set(sid, session, callback, options) : callback?.(null),
+      );
+    }
+  }
+
+  compareAndSet(sid: string, generation: string, session: StoredSession, callback: StoreCallback): void {
+    const inLimpet = (): void => this.#sessions.compareAndSet(sid, generation, session, callback);
+    if (this.#writesKey(sid)) this.#save(sid, session, true, callback, inLimpet);
+    else inLimpet();
+  }
+
+  /** `missing` is called if the key must exist and does not: the session has ended, or another machine has moved it. */
+  #save(
+    sid: string,
+    session: StoredSession,
+    mustExist: boolean,
+    callback: StoreCallback | undefined,
+    missing: (isMoved: boolean) => void,
+  ): void {
+    let json: string;
+    try {
+      json = JSON.stringify(session);
+    } catch (error) {
+      setImmediate(() => callback?.(error));
+      return;
+    }
+    this.#run(
+      () => this.#former.save(sid, json, this.#lifeOf(sid, session), mustExist),
+      callback,
+      (isSaved) =>
+        isSaved
+          ? callback?.(null)
+          : this.#sessions.get(sid, (error, found) => (error ? callback?.(error) : missing(found !== null))),
+    );
+  }
+
+  touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    const inLimpet = (): void => this.#sessions.touch(sid, session, callback);
+    if (!this.#writesKey(sid)) inLimpet();
+    else
+      this.#run(
+        () => this.#former.prolong(sid, this.#lifeOf(sid, session)),
+        callback,
+        (isThere) => (isThere ? callback?.(null) : inLimpet()),
+      );
+  }
+
+  destroy(sid: string, callback?: StoreCallback): void {
+    const mayHave = this.#mayHave(sid);
+    if (this.#ending.size >= keysMax) this.#ending.delete(this.#ending.values().next().value as string);
+    if (mayHave && !this.#isCached(sid)) this.#ending.add(sid);
+    if (!mayHave || !this.isShared) {
+      this.#sessions.destroy(sid, callback);
+      return;
+    }
+    // Both begin at once, so that they keep their place among the store's calls, and the response waits for them.
+    const errors: unknown[] = [];
+    const done =
+      callback && ((error: unknown): unknown => errors.push(error) === 2 && callback(errors.find(Boolean) ?? null));
+    this.#run(
+      () => this.#former.remove(sid),
+      done,
+      () => done?.(null),
+    );
+    this.#sessions.destroy(sid, done);
+  }
+
+  #lifeOf(sid: string, session: StoredSession): number {
+    const { rules, idleMs } = this.#options;
+    const expires = session?.cookie?.expires;
+    return Math.ceil(rules.lifeOf?.(session, sid) ?? (expires ? Number(new Date(expires)) - Date.now() : idleMs));
+  }
+
+  /** Repeats `work` after a lost connection, until the deadline. The app's callbacks run outside the promise, so that their errors are its own. */
+  #run<Result>(
+    work: () => Promise<Result>,
+    failed: StoreCallback<never> | undefined,
+    done: (result: Result) => void,
+  ): void {
+    const { deadlineMs } = this.#options;
+    let isOver = false;
+    const end = (next: () => void): void => {
+      if (!isOver) process.nextTick(next);
+      isOver = true;
+      clearTimeout(timer);
+    };
+    const fail = (error: unknown): void => end(() => (failed ? failed(error) : process.emitWarning(error as Error)));
+    const timer = setTimeout(
+      () => fail(new LimpetError('LIMPET_DEADLINE', { ms: deadlineMs, what: 'the session store does not respond' })),
+      deadlineMs,
+    );
+    const attempt = (): unknown =>
+      work().then(
+        (result) => end(() => done(result)),
+        (error) => (error instanceof Rejection ? fail(error) : sleep(againMs).then(() => isOver || attempt())),
+      );
+    attempt();
   }
 
   /** `id` stands for this key of the app. */
@@ -34,34 +232,32 @@ export class FormerSessions {
     this.#keys.set(id, sid);
   }
 
-  /** Resolves with true if there was such a session. */
+  /** For a session that Limpet does not have. Resolves with true if it has moved one from connect-redis' key. */
   async takeOver(id: SessionId): Promise<boolean> {
     const sid = this.#keys.get(id);
-    const found = sid === undefined ? null : await this.#repository.former?.find(sid, this.#names);
-    const session = found && parse(found.json);
-    if (sid === undefined || !found || !session) return false;
-    // connect-redis moves only the expiry of its key when a session is used.
-    if (session.cookie.expires && found.leftMs > 0)
-      session.cookie = { ...session.cookie, expires: new Date(Date.now() + found.leftMs) };
-    if (this.#repository.record(id) === null)
+    if (sid === undefined || !this.#mayHave(sid)) return false;
+    await this.#former.decided;
+    const found = this.#ending.has(sid) || this.#use === 'move' ? await this.#find(sid) : null;
+    const isEnding = this.#ending.delete(sid);
+    if (found === null || (!isEnding && this.#use !== 'move')) return false;
+    if (this.#options.repository.record(id) === null)
       await new Promise((resolve, reject) =>
-        this.#store.set(sid, session, (error) => (error ? reject(error) : resolve(null))),
+        this.#mover.set(sid, found.session, (error) => (error ? reject(error) : resolve(null))),
       );
     await found.remove();
     return true;
   }
 
-  /** After `store.clear()`. The keys stay until they expire, because some may be those of another app. */
-  async close(): Promise<void> {
-    await this.#repository.former?.close(this.#names[0] ?? '');
+  /** The store's sessions in connect-redis' keys, by the app's ids. */
+  async list(): Promise<ReadonlyMap<string, StoredSession>> {
+    const { isExclusive, names } = this.#options.identity;
+    const found = new Map<string, StoredSession>();
+    if (!isExclusive) return found;
+    for await (const { sid, session } of this.#former.list(names)) if (this.#mayHave(sid)) found.set(sid, session);
+    return found;
   }
-}
 
-function parse(json: string): StoredSession | null {
-  try {
-    const session = JSON.parse(json);
-    return typeof session?.cookie === 'object' && session.cookie !== null ? session : null;
-  } catch {
-    return null;
+  clear(): Promise<void> {
+    return this.#former.clear(this.#options.identity.names[0] ?? '', (sid) => this.isShared && this.#mayHave(sid));
   }
 }

@@ -232,7 +232,7 @@ const fromAll = (pick: (found: object) => unknown) =>
 const methods = {
   get({ adoption, inMemory }: StoreCall, sid: string, callback: AnyCallback = () => {}): unknown {
     if (isInMemory(adoption, sid)) return inMemory(sid, callback);
-    return adoption.own.sessions.get(String(sid), (error, session) => {
+    return adoption.own.calls.get(String(sid), (error, session) => {
       if (error) callback(error);
       else if (session === null) callback(...adoption.class.missing);
       else callback(null, session);
@@ -249,7 +249,7 @@ const methods = {
       adoption.mayHaveKeys = true;
       inMemory(sid, session, () => {});
     };
-    return adoption.own.sessions.set(String(sid), session, afterChange(adoption, callback), { skipped });
+    return adoption.own.calls.set(String(sid), session, afterChange(adoption, callback), { skipped });
   },
   compareAndSet: (
     { adoption, inMemory }: StoreCall,
@@ -260,11 +260,11 @@ const methods = {
   ): unknown =>
     isInMemory(adoption, sid)
       ? inMemory(sid, generation, session, callback)
-      : adoption.own.sessions.compareAndSet(sid, generation, session, afterChange(adoption, callback) as StoreCallback),
+      : adoption.own.calls.compareAndSet(sid, generation, session, afterChange(adoption, callback) as StoreCallback),
   touch: ({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown =>
     isInMemory(adoption, sid)
       ? inMemory(sid, session, callback)
-      : adoption.own.sessions.touch(String(sid), session, afterChange(adoption, callback)),
+      : adoption.own.calls.touch(String(sid), session, afterChange(adoption, callback)),
   destroy({ adoption, inMemory }: StoreCall, sid: string | string[], callback?: AnyCallback): void {
     inMemory(sid, () => {});
     // `memorystore` takes a list. The callbacks come in order, so the last one reports for all.
@@ -273,9 +273,9 @@ const methods = {
     const remember = (error: unknown): void => {
       failure ??= error;
     };
-    for (const one of sids.slice(0, -1)) adoption.own.sessions.destroy(String(one), callback && remember);
+    for (const one of sids.slice(0, -1)) adoption.own.calls.destroy(String(one), callback && remember);
     const done = afterChange(adoption, callback);
-    adoption.own.sessions.destroy(String(sids.at(-1)), done && ((error) => done(failure ?? error)));
+    adoption.own.calls.destroy(String(sids.at(-1)), done && ((error) => done(failure ?? error)));
   },
   clear({ adoption, inMemory }: StoreCall, callback?: AnyCallback): void {
     inMemory(() => {});

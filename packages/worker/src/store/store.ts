@@ -212,7 +212,8 @@ async function openRepositoryStore(
   };
   const { openRepository } = await loadStores();
   const engine = await openRepository(repository.place, options);
-  const why = await engine.findSetupFault();
+  const formerUse = welcome.adoptSessions === null ? 'ignore' : (welcome.connectRedis ?? 'auto');
+  const why = (await engine.findSetupFault()) ?? (await engine.decideFormerUse(formerUse));
   if (why !== null) throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why });
   return {
     engine,
