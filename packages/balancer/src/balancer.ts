@@ -20,7 +20,7 @@ import {
 } from '@limpet/transport';
 import { exceptions } from './connection/exceptions.ts';
 import { Tls } from './connection/tls.ts';
-import { warnOfIgnoredTls } from './http/forwarded.ts';
+import { warnOfIgnoredProxy } from './http/forwarded.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
 import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
 import {
@@ -115,7 +115,7 @@ export class Balancer {
         // Reports the new view at once: a leaving worker is stopped only when no balancer routes to it any more.
         setImmediate(() => this.#reportStats());
       },
-      (address) => warnOfIgnoredTls(options.log, address),
+      (address, reported) => warnOfIgnoredProxy(options.log, address, reported),
     );
     this.#context = {
       cluster: this.#cluster,

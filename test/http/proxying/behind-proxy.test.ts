@@ -37,12 +37,12 @@ async function start(welcome: RigOptions['welcome'], bounds: RigOptions['bounds'
 /** A field of the last request that the worker got. */
 const received = (name: string): readonly string[] => valuesOf(rig.upstream.requests.at(-1)?.fields ?? [], name);
 
-describe.each(['auto', 'careful'] as const)('a proxy that reports TLS, in the lane %s', (lane) => {
+describe.each(['auto', 'careful'] as const)('a proxy, in the lane %s', (lane) => {
   test.each([
-    ['is named once with the option if it is not trusted', [], 'https', 1],
-    ['is not named if it is trusted', ['loopback'], 'https', 0],
-    ['is not named for plain HTTP', [], 'http', 0],
-  ])('%s', async (_, trustProxy, protocol, count) => {
+    ['is named once with the option if it reports TLS and is not trusted', [], 'https', ['Secure cookies']],
+    ['is not named if it is trusted', ['loopback'], 'https', []],
+    ['is named once if it reports clients over plain HTTP and is not trusted', [], 'http', ['one address for all']],
+  ])('%s', async (_, trustProxy, protocol, causes) => {
     const texts: string[] = [];
     const log = {
       debug: () => {},
@@ -55,7 +55,7 @@ describe.each(['auto', 'careful'] as const)('a proxy that reports TLS, in the la
       await fetch(`http://127.0.0.1:${rig.port}/`, {
         headers: { 'x-forwarded-proto': protocol, 'x-forwarded-for': `192.0.2.${client}` },
       });
-    expect(texts).toEqual(Array(count).fill(expect.stringMatching(/Secure cookies.*--trust-proxy 127\.0\.0\.1$/)));
+    expect(texts).toEqual(causes.map((cause) => expect.stringMatching(`${cause}.*--trust-proxy 127.0.0.1$`)));
   });
 });
 

@@ -42,22 +42,25 @@ function protocolOf(isSecure: boolean, { proto }: ForwardedHeaders, isTrusted: b
   return isSecure ? 'https' : 'http';
 }
 
+export type IgnoredReport = 'tls' | 'client';
+
 /** Whose X-Forwarded-* lines count. */
 export interface ProxyTrust {
   readonly trust: TrustedProxies;
-  /** Called for a peer that reports TLS and is not trusted. */
-  readonly onIgnoredTls?: (address: string) => void;
+  /** Called for a peer that is not trusted, and reports TLS or a client. */
+  readonly onIgnoredProxy?: ((address: string, reported: IgnoredReport) => void) | undefined;
 }
 
 /** The client's address, port and protocol, for the internal headers. Behind a proxy, the port is the proxy's. */
 export function describeClient(
   { address, isSecure, port = 0 }: RemotePeer,
   claimed: ForwardedHeaders,
-  { trust, onIgnoredTls }: ProxyTrust,
+  { trust, onIgnoredProxy }: ProxyTrust,
 ): string {
   const isProxy = trust(address);
   if (!isProxy && !isSecure && claimed.proto.length > 0 && protocolOf(false, claimed, true) === 'https')
-    onIgnoredTls?.(address);
+    onIgnoredProxy?.(address, 'tls');
+  else if (!isProxy && claimed.for.length > 0) onIgnoredProxy?.(address, 'client');
   const client = isProxy ? clientIn(chainOf(claimed.for), address, trust) : address;
   return `${client} ${port} ${protocolOf(isSecure, claimed, isProxy)}`;
 }
@@ -122,10 +125,16 @@ const isPrivate = createTrustedProxies(['loopback', 'linklocal', 'uniquelocal'])
 const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
 
 /**
- * Warns once that an address reports TLS without being trusted. Any client can send that header, so public addresses count separately and
- * cannot use up the warning for the operator's own proxy.
+ * Warns once that an address acts like a proxy without being trusted. Any client can send these headers, so public addresses cannot use up
+ * the warning for the operator's own proxy: for TLS they count separately, and for a client's address not at all.
  */
-export function warnOfIgnoredTls(log: Pick<Logger, 'warn'>, address: string): void {
-  const text = `X-Forwarded-Proto: https is ignored, so the app sees plain HTTP and may withhold its Secure cookies. If ${address} is your proxy, add --trust-proxy ${address}`;
+export function warnOfIgnoredProxy(log: Pick<Logger, 'warn'>, address: string, reported: IgnoredReport): void {
+  const remedy = `If ${address} is your proxy, add --trust-proxy ${address}`;
+  if (reported === 'client') {
+    const text = `X-Forwarded-For is ignored, so the app sees one address for all users, whatever its trust proxy setting is. ${remedy}`;
+    if (isPrivate(address)) warnRateLimited(log, 'ignored client address', {}, text, once);
+    return;
+  }
+  const text = `X-Forwarded-Proto: https is ignored, so the app sees plain HTTP and may withhold its Secure cookies. ${remedy}`;
   warnRateLimited(log, `ignored TLS ${isPrivate(address)}`, {}, text, once);
 }

@@ -78,11 +78,11 @@ export class ClusterState {
   #suspects: ReadonlySet<string> = new Set();
   readonly #waiters = new Set<StateWaiter>();
   readonly #onView: (view: View) => void;
-  readonly #onIgnoredTls: (address: string) => void;
+  readonly #onIgnoredProxy: ProxyTrust['onIgnoredProxy'];
 
-  constructor(onView: (view: View) => void, onIgnoredTls: (address: string) => void = () => {}) {
+  constructor(onView: (view: View) => void, onIgnoredProxy?: ProxyTrust['onIgnoredProxy']) {
     this.#onView = onView;
-    this.#onIgnoredTls = onIgnoredTls;
+    this.#onIgnoredProxy = onIgnoredProxy;
   }
 
   /** Whether some member can be given a request. */
@@ -137,7 +137,7 @@ export class ClusterState {
       ...welcome,
       macKeys,
       trust: createTrustedProxies(trustProxy),
-      onIgnoredTls: this.#onIgnoredTls,
+      onIgnoredProxy: this.#onIgnoredProxy,
       clientLimits: {
         ...clientLimits,
         connections: planClientConnections(clientLimits.connections, readOpenFilesMax()),

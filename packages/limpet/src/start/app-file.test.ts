@@ -20,6 +20,12 @@ function write(path: string, text = ''): string {
 }
 const resolve = (written: string, native = false) => resolveAppFile(written, folder, native);
 
+test("uses the project's ts-node if it has no tsx and Node does not run TypeScript", () => {
+  const [file, register] = [write('main.ts'), write('node_modules/ts-node/register/index.js')];
+  expect(resolve('main.ts')).toEqual({ file, nodeArgs: ['--require', register] });
+  expect(resolve('main.ts', true)).toEqual({ file, nodeArgs: [] });
+});
+
 test('finds a file with or without its extension, as Node does', () => {
   const app = write('app.mjs');
   const bare = write('server');
