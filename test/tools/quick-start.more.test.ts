@@ -117,5 +117,7 @@ test('the tutorial keeps one session through a kill, a change of the code and a 
   expect(pages).toEqual(['visit 1\n', 'visit 2\n', 'visit 3\n', 'hello 4\n']);
 
   expectOnlySuccesses(await run(loadExpress));
-  expect((await run('npx limpet stop')).stdout).toContain('2 sessions saved');
+  expect((await run('npx limpet stop')).code).toBe(0);
+  // The tutorial's session, and the one that all requests of the load have shared.
+  await waitUntil(() => cluster.output().includes('"2 sessions saved'));
 });

@@ -9,8 +9,7 @@ export const downSeconds = 20;
 /** How long the page after the button waits for the kill. */
 const killWaitMs = 5_000;
 
-const isLoopback = (url: string): boolean =>
-  URL.canParse(url) && /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/.test(new URL(url).hostname);
+const isLoopback = (host = ''): boolean => /^(?:localhost|(?:::ffff:)?127(?:\.\d+){3}|::1|\[::1\])$/.test(host);
 
 interface AdminPort {
   readonly url: string;
@@ -22,9 +21,10 @@ let admin: AdminPort | null | undefined;
 
 function readAdminPort(folder: string): AdminPort | null | undefined {
   try {
-    const { url, adminUrl } = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
-    if (typeof url !== 'string' || typeof adminUrl !== 'string') return undefined;
-    return isLoopback(url) ? { url: adminUrl, token: readFileSync(join(folder, 'admin-token'), 'utf8').trim() } : null;
+    const read = (name: string): string => readFileSync(join(folder, name), 'utf8');
+    const [{ adminUrl }, { host }] = [JSON.parse(read('cluster.json')), JSON.parse(read('options.json'))];
+    if (typeof adminUrl !== 'string') return undefined;
+    return isLoopback(host) ? { url: adminUrl, token: read('admin-token').trim() } : null;
   } catch {
     return undefined;
   }
@@ -35,8 +35,7 @@ export function mayKill(req: Request): boolean {
   const folder = runDir();
   if (folder === null) return false;
   if (admin === undefined) admin = readAdminPort(folder);
-  const isLocal = isLoopback(`http://${req.headers.host}`) && /^(?:::1|(?:::ffff:)?127\.[\d.]+)$/.test(req.ip ?? '');
-  return admin !== undefined && admin !== null && isLocal;
+  return admin !== undefined && admin !== null && isLoopback(req.hostname) && isLoopback(req.ip);
 }
 
 /** The button that kills the visitor's own node, through the admin API. */
