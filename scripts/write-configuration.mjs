@@ -62,7 +62,7 @@ const stickinessTables = () =>
 
 export const configurationPage = () => `# Options
 
-\`npm run docs:configuration\` writes this page from the tables that the commands read.
+\`npm run docs\` writes this page from the tables that the commands read.
 
 Each option can be a flag (\`--admin-port\`), a variable (\`LIMPET_ADMIN_PORT\`) or a key of the configuration file (\`adminPort\`). A flag overrides the variable, the variable overrides the file,
 and the file overrides a [preset](#presets). Where the tables show two names, both work, and messages use the first. \`limpet check\` and JSON output use the second.

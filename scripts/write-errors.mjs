@@ -27,7 +27,7 @@ export function errorsPage(table) {
   return `# Errors
 
 Every error has a stable code. The status is that of the HTTP response, if there is one; _retry_ means that trying again can help.
-Words in braces are filled in. \`npm run docs:errors\` writes this page from the code.
+Words in braces are filled in. \`npm run docs\` writes this page from the code.
 
 ${tables.join('\n')}
 ## Warnings

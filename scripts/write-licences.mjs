@@ -38,7 +38,7 @@ export function licencesPage(packages) {
   );
   return `# Licences
 
-Limpet is under the [MIT licence](../../LICENSE). With it come these ${rows.length} packages; the page is written by \`npm run docs:licences\`, and a test
+Limpet is under the [MIT licence](../../LICENSE). With it come these ${rows.length} packages; the page is written by \`npm run docs\`, and a test
 compares it and refuses a licence that asks for more than to be named.
 
 | package | licence |

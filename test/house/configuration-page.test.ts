@@ -20,7 +20,7 @@ const problemsOf = (values: Record<string, unknown>): readonly string[] =>
     .problems;
 
 describe('the page of options', () => {
-  test('equals what `npm run docs:configuration` writes, and so does the schema', () => {
+  test('equals what `npm run docs` writes, and so does the schema', () => {
     expect(page).toBe(configurationPage());
     expect(read('packages/limpet/config.schema.json')).toBe(schemaFile());
   });

@@ -6,7 +6,7 @@ import { errorsPage } from '../../scripts/write-errors.mjs';
 import { listSources } from '../support/sources.ts';
 
 describe('the table of errors', () => {
-  test('is on the page as `npm run docs:errors` writes it', () => {
+  test('is on the page as `npm run docs` writes it', () => {
     const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
     expect(page).toBe(errorsPage(errorTable));
   });

@@ -6,7 +6,7 @@ import { dependenciesOf, licencesPage, readLock } from '../../scripts/write-lice
 const permissive = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'BlueOak-1.0.0', 'ISC', 'MIT'];
 
 describe('the licences of the dependencies', () => {
-  test('are listed as `npm run docs:licences` writes them', () => {
+  test('are listed as `npm run docs` writes them', () => {
     const page = readFileSync(new URL('../../packages/limpet/LICENCES.md', import.meta.url), 'utf8');
     expect(page).toBe(licencesPage(readLock()));
   });

@@ -7,7 +7,7 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 const page = readFileSync(findMetricsPage(), 'utf8');
 
 describe('the page on monitoring', () => {
-  test('has the table of metrics that `npm run docs:metrics` writes', () => {
+  test('has the table of metrics that `npm run docs` writes', () => {
     expect(metricsTablePattern.exec(page)?.[0]).toBe(formatMetricsTable());
   });
 

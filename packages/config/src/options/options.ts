@@ -258,7 +258,8 @@ const table = {
     reader: duration(second, hour),
     byDefault: '75s',
     takes: 'now',
-    means: 'How long a connection of a client may be idle before it is closed.',
+    means:
+      "How long a connection of a client may be idle before it is closed. Unless you set it, the app's server.keepAliveTimeout applies if that is longer.",
     effect:
       'A longer time keeps more connections open. It must exceed the idle timeout of any balancer in front (often 60s).',
   },
@@ -359,7 +360,7 @@ const table = {
     byDefault: '',
     takes: null,
     means: 'File of environment variables for the app, as for node; may be repeated, later ones win.',
-    effect: 'A variable that is already set is never replaced.',
+    effect: 'A variable that is already set is never replaced. A reload, a restart and a deploy read the file again.',
   },
   ...logOptions,
   ...poolOptions,
