@@ -12,6 +12,7 @@ RUN npm ci --omit=dev --no-audit --no-fund
 FROM node:22-bookworm-slim
 ENV NODE_ENV=production \
     LIMPET_HOST=0.0.0.0 \
+    LIMPET_HANG_TIMEOUT=30s \
     LIMPET_LOG=raw \
     LIMPET_RUN_DIR=/run/limpet/cluster
 WORKDIR /srv/shop

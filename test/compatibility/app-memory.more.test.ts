@@ -149,6 +149,19 @@ describe('the report on what an app keeps in each process', () => {
     await expect.poll(() => subjectsOf(cluster)).toEqual(['lowdb', 'memorystore']);
   });
 
+  test('has the package that the app itself is, and one whose revocations the sessions outlive', async () => {
+    const app = writeApp({
+      'package.json': '{"name":"ghost"}',
+      'node_modules/keycloak-connect/index.js': '',
+      'app.mjs': `import 'keycloak-connect'; import http from 'node:http'; http.createServer().listen(process.env.PORT);`,
+    });
+    expect(await subjectsOf(await startCluster({ ...app, nodes: 2 }))).toEqual([
+      ownMemory,
+      'ghost',
+      'keycloak-connect',
+    ]);
+  });
+
   test('has one line for an ordinary app', async () => {
     const cluster = await startCluster({ app: accountsApp, nodes: 2, env: { ACCOUNTS: 'file', SECRET: 'fixed' } });
     await fetch(`${cluster.url}/join/ann`, { method: 'POST' });

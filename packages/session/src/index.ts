@@ -34,6 +34,7 @@ export {
 export { inheritBase } from './store/base.ts';
 export type { StoreCallback } from './store/call-order.ts';
 export { ExplicitStore, limpetMark } from './store/explicit-store.ts';
+export { isReadyCheck, readyCheckMark } from './store/ready-check.ts';
 export { SessionStore } from './store/session-store.ts';
 export type { StoreRules } from './store/store-rules.ts';
 export { isAppData, type StoredSession, storeAttributes, textOf } from './store/stored-session.ts';

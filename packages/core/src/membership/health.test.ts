@@ -283,3 +283,19 @@ describe('the guards of hang detection', () => {
     expect(story.lines).toEqual(['1.0 s suspect n2 loop', '5.0 s spared n2 loop custody', '30.0 s kill n2 loop']);
   });
 });
+
+test.each([
+  [false, false, 'spared'],
+  [true, true, 'spared'],
+  [true, false, 'kill'],
+])(
+  'kills the only member only for a blocked loop, and if the operator has set the time (set %s, stopped %s)',
+  (killsLast, isStopped, kind) => {
+    const machine = new HealthMachine({ hangKillMs: 5_000, killsLast });
+    const member = { node: n1, incarnation: 1 };
+    machine.step({ kind: 'ready', ...member }, 0);
+    machine.step({ kind: 'view', view: viewOf(1, [n1]) }, 0);
+    machine.step({ kind: 'observed', ...member, isStopped, inspected: false }, 500);
+    expect(machine.step({ kind: 'tick', lagMs: 0 }, 6_000).at(-1)?.kind).toBe(kind);
+  },
+);

@@ -17,6 +17,8 @@ import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '.
 export function createJsonLogger(destination: pino.DestinationStream, hasTime = true): pino.Logger {
   const options: pino.LoggerOptions = {
     base: null,
+    // Events and the balancers' lines are filtered by --log-level before they get here.
+    level: 'debug',
     timestamp: hasTime && pino.stdTimeFunctions.isoTime,
     formatters: { level: (level) => ({ level }) },
     hooks: { streamWrite: (line) => `${printable(line.slice(0, -1))}\n` },

@@ -106,7 +106,11 @@ export async function planService(call: Invocation, installed: InstalledService 
     adminAddress:
       settings.adminPort === 0 ? null : await addressOf('--admin-host', settings.adminHost, settings.adminPort),
     stopSeconds: saveSeconds + Math.ceil((stopMs + settings.killTimeout) / 1_000),
-    defaults: settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : [],
+    defaults: [
+      ...(settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : []),
+      // Only a time that is given applies to the last node too, and nobody watches a service.
+      ...(origins.hangKill === 'default' ? [`LIMPET_HANG_TIMEOUT=${settings.hangKill / 1_000}s`] : []),
+    ],
   };
   return { plan, settings, named, namesApp: former === undefined };
 }

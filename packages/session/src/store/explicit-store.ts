@@ -8,6 +8,7 @@ import { declareSchema, isReadable, type SchemaOptions } from '../request/hidden
 import { cookieName, currentEngine, currentExchange, currentRuntime, servedIds } from '../runtime/runtime.ts';
 import { baseOf } from './base.ts';
 import type { StoreCallback } from './call-order.ts';
+import { isReadyCheck } from './ready-check.ts';
 import { SessionStore } from './session-store.ts';
 import type { StoreRules } from './store-rules.ts';
 import { generationAttribute, type StoredSession } from './stored-session.ts';
@@ -47,6 +48,8 @@ const rules: StoreRules = {
  */
 export class ExplicitStore extends EventEmitter {
   readonly #store: SessionStore;
+  /** The id of all readiness checks. No client learns it. */
+  #readyCheckId: SessionId | null = null;
 
   constructor(options: SchemaOptions = {}) {
     super();
@@ -58,6 +61,10 @@ export class ExplicitStore extends EventEmitter {
 
   /** Returns the id for a new session. The request's previous session, if any, ends in the same write. */
   begin(req: IncomingMessage): SessionId {
+    if (isReadyCheck(req)) {
+      this.#readyCheckId ??= clusterEngine().mint(null);
+      return this.#readyCheckId;
+    }
     const former = this.#store.joinedBy(req)?.current ?? null;
     const id = clusterEngine().mint(former?.id ?? currentRuntime()?.contextOf(req)?.session ?? null);
     const own = this.#store.generated(req, id, id);
@@ -91,7 +98,8 @@ export class ExplicitStore extends EventEmitter {
   }
 
   set(sid: string, session: StoredSession, callback?: StoreCallback): void {
-    this.#store.set(sid, session, callback);
+    if (sid !== this.#readyCheckId) this.#store.set(sid, session, callback);
+    else if (callback !== undefined) setImmediate(callback);
   }
 
   compareAndSet(sid: string, generation: string, session: StoredSession, callback: StoreCallback): void {

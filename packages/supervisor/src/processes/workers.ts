@@ -280,7 +280,8 @@ export class Workers {
     const server = children.find(({ ports }) => ports.includes(this.#publicPort));
     const other = children.find(mayBeServer);
     if (server === undefined) {
-      if (other !== undefined)
+      // With --ready-path the app may be listening already.
+      if (other !== undefined && this.#environment.options.readyPath === null)
         this.warnOnce(
           `the app does not listen yet, but its child process does, on port ${other.ports[0]}. If that is the server, start it directly: ${formatDirectStart(other)}`,
         );

@@ -3,12 +3,18 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import type { Welcome } from '@limpet/config';
 import type { Rank } from '@limpet/core';
-import { type CurrentExchange, currentExchange, inheritBase, limpetMark, runInExchange } from '@limpet/session';
+import {
+  type CurrentExchange,
+  currentExchange,
+  inheritBase,
+  isReadyCheck,
+  limpetMark,
+  runInExchange,
+} from '@limpet/session';
 import type { RunningRequests } from '../admission/admission.ts';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
-import { isReadyCheck } from '../listen/ready-check.ts';
 import { type LoadedModule, onModuleLoaded } from '../process/loaded-modules.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { AdoptedStore } from './adopted-store.ts';

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { Server as HttpServer } from 'node:http';
 import { type AddressInfo, isIPv4, isIPv6, type Server, type Socket } from 'node:net';
 import type { ServerSettings } from '@limpet/core';
+import { readyCheckMark } from '@limpet/session';
 import {
   type ConnectionOrigin,
   fromBalancerUnless,
@@ -15,7 +16,6 @@ import { presentPeer } from '../http/shared-socket.ts';
 import { type AppSocketPath, nativeListen, openServer } from './app-socket.ts';
 import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
 import type { ListenRequest } from './listen-arguments.ts';
-import { markReadyCheck } from './ready-check.ts';
 import { SiteChoice } from './site-choice.ts';
 
 type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
@@ -117,7 +117,7 @@ export class AppListener {
     const server = await openServer({ path }, (socket) => {
       if (this.#app === null) return void socket.destroy();
       this.#direct.add(socket);
-      markReadyCheck(socket);
+      Reflect.set(socket, readyCheckMark, true);
       presentPeer(socket, this.#app.asked.port);
       this.#app.server.emit('connection', socket);
     });

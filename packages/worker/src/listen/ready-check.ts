@@ -1,16 +1,9 @@
-import { type IncomingMessage, request } from 'node:http';
-import type { Socket } from 'node:net';
+import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const pauseMs = 250;
 /** An app that is still starting may never respond to a request that came too early. */
 const responseMs = 10_000;
-
-/** The app's ends of the connections of readiness checks. */
-const checkSockets = new WeakSet<Socket>();
-
-export const markReadyCheck = (socket: Socket): void => void checkSockets.add(socket);
-export const isReadyCheck = (req: IncomingMessage | undefined): boolean => checkSockets.has(req?.socket as Socket);
 
 export interface ReadyCheck {
   readonly path: string;

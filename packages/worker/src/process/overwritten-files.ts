@@ -18,8 +18,7 @@ type FsFunction = (...args: unknown[]) => unknown;
  * another process has changed it, and this one replaces it without that change.
  */
 export class OverwrittenFiles {
-  /** How many files the app has read, and whether it has written one whole. */
-  reads = 0;
+  /** Whether the app has written a file whole. */
   hasWritten = false;
   readonly #found: (file: string) => void;
   readonly #now: () => number;
@@ -71,7 +70,6 @@ export class OverwrittenFiles {
 
   read(path: string): void {
     if (/\/node_modules\/|\.[cm]?[jt]s$/.test(path)) return;
-    this.reads += 1;
     remember(this.#readAtMs, path, this.#now(), filesMax);
     const stamps = this.#stamps.get(path);
     if (stamps !== undefined) stamps.seen = stampOf(path);
