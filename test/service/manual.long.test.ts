@@ -77,8 +77,8 @@ describe('a new machine', () => {
     await expectOwnFiles('installed');
     const output = await host.run(check);
     expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
-    expect(output).toMatch(/"level":"warn".*"event":"died"/);
-    expect(output).not.toContain('"event":"ready"');
+    expect(output).toMatch(/shop\[\d+\]: n1 died/);
+    expect(output).not.toContain('ready in');
   });
 
   test('fails no request during ten restarts, reloads and a change of flags', async () => {
@@ -194,6 +194,9 @@ describe('a machine with the unit of the former release, behind nginx', () => {
     );
     const live = '/etc/letsencrypt/live/shop.localhost';
     const certify = `mkdir -p ${live} && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop.localhost -addext subjectAltName=DNS:shop.localhost -keyout ${live}/privkey.pem -out ${live}/fullchain.pem`;
+    // The former release has an earlier form of the page's file.
+    const conf = 'docs/deploy/nginx-tls.conf';
+    host.write(`/srv/shop/node_modules/limpet/${conf}`, readFileSync(join(repositoryRoot, conf), 'utf8'));
     await host.run(startNginx.replace(/^certbot .*$/m, certify));
     await trustCertificate(host, `${live}/fullchain.pem`);
     await host.until(`curl -fsS ${site}`);

@@ -228,10 +228,10 @@ describe('the user of a service', () => {
   beforeAll(() => host.run("ssh-keygen -q -t ed25519 -N '' -f ~/key"));
 
   test("can be a login, with that user's home and Node, who may log out", async () => {
-    const notes = appAt('/home/ann/notes', 8120);
-    const node = '/home/ann/.nvm/bin/node';
+    const notes = appAt('/srv/people/ann/notes', 8120);
+    const node = '/srv/people/ann/.nvm/bin/node';
     await host.run(
-      `useradd -m -s /bin/bash ann\ninstall -D /usr/bin/node ${node}\ninstall -D ~/key.pub ~ann/.ssh/authorized_keys`,
+      `mkdir /srv/people\nuseradd -m -b /srv/people -s /bin/bash ann\ninstall -D /usr/bin/node ${node}\ninstall -D ~/key.pub ~ann/.ssh/authorized_keys`,
     );
     await notes.create();
     await host.run(`echo 'PATH=~/.nvm/bin:$PATH' >>~ann/.bashrc\nchown -R ann: ~ann\nchmod 700 ~ann`);
@@ -239,14 +239,14 @@ describe('the user of a service', () => {
     expect(await notes.refusal(`${notes.install} --user anne`)).toContain('there is no user "anne"');
     expect(await notes.run(`${notes.install} --user ann`)).not.toContain('warning');
     expect([await notes.get('/process'), await notes.put('/rows/a'), await notes.get('/')]).toEqual([
-      `/home/ann ${node}`,
+      `/srv/people/ann ${node}`,
       'saved',
       'visit 1',
     ]);
     expect(await host.run(`cd /\nlimpet service install --session-sync 1s\n${ssh('ann', 'limpet status')}`)).toContain(
       `with ${node}, as the user ann`,
     );
-    expect(await host.run('cat /usr/local/bin/limpet')).not.toContain('/home/ann');
+    expect(await host.run('cat /usr/local/bin/limpet')).not.toContain('/srv/people/ann');
     await host.until('test "$(loginctl show-user ann --value -p State)" = lingering');
     expect(await notes.get('/')).toBe('visit 2');
     await notes.run('limpet service uninstall');
