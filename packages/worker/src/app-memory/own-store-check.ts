@@ -28,9 +28,9 @@ export function checkOwnStore(given: object, signs: StorageSigns, found: (isCert
     if (own === undefined) Reflect.deleteProperty(store, 'set');
     else Reflect.defineProperty(store, 'set', own);
   };
-  const lookUpUnknownId = (savedId: string): void => {
+  const lookUpUnknownId = async (savedId: string): Promise<void> => {
     const hasLeftProcess = signs.beginCall();
-    store.get(randomBytes(24).toString('base64url'), () => {
+    await store.get(randomBytes(24).toString('base64url'), () => {
       if (left === 0 || hasLeftProcess()) return;
       stop();
       if (signs.findLocally({ texts: [savedId], table: /sess/ }) === 'absent') found(!signs.hasWrittenFile);
@@ -43,11 +43,8 @@ export function checkOwnStore(given: object, signs: StorageSigns, found: (isCert
     left -= 1;
     const hasLeftProcess = signs.beginCall();
     return set.call(this, id, session, (...results) => {
-      try {
-        if (!results[0] && !hasLeftProcess()) lookUpUnknownId(String(id));
-      } catch {
-        // The app has not asked for this lookup, so its failure must not reach the app.
-      }
+      // The app has not asked for this lookup, so its failure must not reach the app.
+      if (!results[0] && !hasLeftProcess()) lookUpUnknownId(String(id)).catch(() => {});
       return done(...results);
     });
   }

@@ -179,7 +179,8 @@ export class AppListener {
     if (this.#app !== null) return;
     const remedy = port === 0 ? '' : `. If port ${port} is the site, start Limpet with --app-port ${port}`;
     const text = `the app listens on ${port === 0 ? 'a free port' : `port ${port}`}, and Limpet waits${limit} for its site on ${this.#choice.expected}${remedy}`;
-    this.#reportOnce(`waiting-${port}`, text);
+    // One subject for all ports, because an app may give each worker its own.
+    this.#reportOnce('waiting', text);
   }
 
   /** Calls `choose` after `graceMs`, or after the long wait if a better server than the one on this port is expected. */
