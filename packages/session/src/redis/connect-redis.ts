@@ -3,7 +3,7 @@ import type { FormerSession, FormerStoreSessions, FormerUse, WantedFormerUse } f
 import { classifyError, Rejection } from '../repository/store-errors.ts';
 import type { RedisApps } from './redis-apps.ts';
 import type { RedisClock } from './redis-clock.ts';
-import type { RedisConnection } from './redis-repository.ts';
+import type { RedisConnection } from './redis-contract.ts';
 
 /** Longer than a browser keeps any cookie. */
 const closedMs = 400 * 24 * 3_600_000;

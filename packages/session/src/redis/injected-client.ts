@@ -3,7 +3,7 @@ import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
 import { reasonOf } from '../repository/store-errors.ts';
 import { afterHandshake, scan } from './redis-client.ts';
-import type { ConnectRedis, RedisArgument, RedisConnection, RedisListener } from './redis-repository.ts';
+import type { ConnectRedis, RedisArgument, RedisConnection, RedisListener } from './redis-contract.ts';
 
 /** An ioredis or iovalkey client. Only a Cluster has `nodes`. */
 interface IoClient extends EventEmitter {

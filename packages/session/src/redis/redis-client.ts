@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { RepositoryAddress, RepositoryHost } from '@limpet/core';
 import { reasonOf } from '../repository/store-errors.ts';
 import { connectMs, LivenessProbes, silentMs } from '../repository/store-health.ts';
-import type { RedisArgument, RedisConnection, RedisListener } from './redis-repository.ts';
+import type { RedisArgument, RedisConnection, RedisListener } from './redis-contract.ts';
 
 /** The longest delay between connection attempts. */
 export const reconnectMsMax = 500;

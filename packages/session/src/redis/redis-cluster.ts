@@ -3,7 +3,7 @@ import type { RepositoryAddress } from '@limpet/core';
 import { reasonOf } from '../repository/store-errors.ts';
 import { connectMs, LivenessProbes, silentMs } from '../repository/store-health.ts';
 import { type CommonClientOptions, type RedisLibrary, reconnectMsMax, scan, stayConnected } from './redis-client.ts';
-import type { RedisConnection } from './redis-repository.ts';
+import type { RedisConnection } from './redis-contract.ts';
 
 /** After a master has been unreachable for this long, the library checks for a failover. */
 const refreshMs = 300;

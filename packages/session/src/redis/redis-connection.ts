@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { LimpetError, type RepositoryAddress, type RepositoryHost } from '@limpet/core';
 import { connectServer, optionsOf } from './redis-client.ts';
 import { connectCluster } from './redis-cluster.ts';
-import type { ConnectRedis } from './redis-repository.ts';
+import type { ConnectRedis } from './redis-contract.ts';
 import { connectSentinels } from './redis-sentinels.ts';
 
 /** Earlier versions speak RESP2 by default, which has no invalidation messages. */

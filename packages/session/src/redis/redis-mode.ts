@@ -1,5 +1,5 @@
 import { classifyError, reasonOf } from '../repository/store-errors.ts';
-import type { RedisConnection } from './redis-repository.ts';
+import type { RedisConnection } from './redis-contract.ts';
 
 /** So many keys do not all belong to one master of a Cluster by chance. */
 const probes = 32;

@@ -14,35 +14,12 @@ import { encodeHead, headField, idleTimeoutField, shiftTimes } from '../reposito
 import { ConnectRedisSessions } from './connect-redis.ts';
 import { appField, appKeptMs, RedisApps } from './redis-apps.ts';
 import { RedisClock } from './redis-clock.ts';
+import type { ConnectRedis, RedisArgument, RedisConnection } from './redis-contract.ts';
 import { departedField, RedisDeparture } from './redis-departure.ts';
 import { idField, sealId, unsealId } from './redis-ids.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
 import { assertServesAllKeys } from './redis-mode.ts';
 import { copyMarkScript, endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
-import type { SendToServer } from './redis-tracking.ts';
-
-export type RedisArgument = string | Buffer;
-
-/** A connection to Redis, independent of the client library. In replies, strings are Buffers and a hash is a flat list. */
-export interface RedisConnection {
-  /** Null: the connection receives no invalidation messages. `servers`: the connected masters, by address. */
-  readonly tracking: { readonly isCluster: boolean; servers(): readonly (readonly [string, SendToServer])[] } | null;
-  /** Replaces the connection, so that its address is resolved again. Absent where the library finds the master itself. */
-  reconnect?(): void;
-  /** In a Cluster, `key` selects the master. */
-  send(key: string, isReadonly: boolean, words: RedisArgument[]): Promise<unknown>;
-  ping(): Promise<unknown>;
-  /** All keys with the prefix, from every master. */
-  keys(prefix: string): AsyncIterable<readonly string[]>;
-  close(): Promise<void>;
-}
-
-export interface RedisListener extends Pick<RepositoryListener, 'trouble' | 'notice'> {
-  readonly invalidations: Pick<Invalidations, 'changed' | 'lost' | 'flushed' | 'refused'>;
-}
-
-/** Returns at once; until the server is reached, commands wait or fail. */
-export type ConnectRedis = (listener: RedisListener) => RedisConnection;
 
 const markerLifeMs = 300_000;
 /** The shortest time between two reconnects to a server that stays read-only. */

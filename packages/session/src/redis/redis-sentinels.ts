@@ -3,7 +3,7 @@ import type { RepositoryAddress, RepositoryHost } from '@limpet/core';
 import { reasonOf } from '../repository/store-errors.ts';
 import { connectMs, LivenessProbes, silentMs } from '../repository/store-health.ts';
 import { type CommonClientOptions, connectServer, type RedisLibrary, stayConnected } from './redis-client.ts';
-import type { RedisConnection, RedisListener } from './redis-repository.ts';
+import type { RedisConnection, RedisListener } from './redis-contract.ts';
 import { fieldOf } from './redis-tracking.ts';
 
 /** Sentinels announce a new master. They are also asked this often, in case that message is missed. */

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { classifyError, isSetupFault, reasonOf } from '../repository/store-errors.ts';
 import { fingerprintOf } from './redis-apps.ts';
-import type { ConnectRedis, RedisArgument, RedisConnection } from './redis-repository.ts';
+import type { ConnectRedis, RedisArgument, RedisConnection } from './redis-contract.ts';
 import { script } from './redis-scripts.ts';
 
 /** How long entries stay in the stream. A reader that is further behind misses some. */
