@@ -15,8 +15,9 @@ export function beforeOwnSignal(listener: (signal: NodeJS.Signals) => void): voi
   syncBuiltinESMExports();
 }
 
-const ending: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGUSR2', 'SIGTERM'];
-
-/** Whether the signal would end this process now. */
+/**
+ * Whether the app ends itself with this signal, as with `process.exit`, so that its running request may be the cause. SIGKILL does not count:
+ * apps send it to themselves to try a kill from outside.
+ */
 export const isFatal = (signal: NodeJS.Signals): boolean =>
-  ending.includes(signal) && process.listenerCount(signal) === 0;
+  (signal === 'SIGTERM' || signal === 'SIGINT') && process.listenerCount(signal) === 0;
