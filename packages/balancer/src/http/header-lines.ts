@@ -217,10 +217,6 @@ export interface FieldName {
   readonly lower: string;
   readonly inRequest: RequestRole;
   readonly inResponse: ResponseRole;
-  /** The name and its colon as words of four bytes, of which the last overlaps the one before. Empty if it is too short or too long. */
-  readonly words: readonly number[];
-  /** The slot of the name that followed it last time. */
-  nextSlot: number;
 }
 
 const requestRoles = new Map<string, RequestRole>([
@@ -264,13 +260,6 @@ function otherRequestRole(name: string): RequestRole {
 /** A longer name is not kept. */
 const cachedBytesMax = 64;
 
-function wordsOf(text: string): readonly number[] {
-  const bytes = Buffer.from(text, 'latin1');
-  const words: number[] = [];
-  for (let at = 0; at < bytes.length; at += 4) words.push(bytes.readInt32LE(Math.min(at, bytes.length - 4)));
-  return words;
-}
-
 function classify(spelled: string): FieldName {
   const lower = spelled.toLowerCase();
   return {
@@ -278,34 +267,17 @@ function classify(spelled: string): FieldName {
     lower,
     inRequest: requestRoles.get(lower) ?? otherRequestRole(lower),
     inResponse: responseRoles.get(lower) ?? (isInternal(lower) || isHopByHop(lower) ? 'drop' : 'pass'),
-    words: spelled.length < 3 || spelled.length > cachedBytesMax ? [] : wordsOf(`${spelled}:`),
-    nextSlot: 0,
   };
 }
-
-/** Stands before the first line of a head. */
-export const startOfHead = (): FieldName => classify('');
 
 /** A power of two. A new name replaces the one in its slot, so invented names cannot make the table grow or a lookup longer. */
 const slots = 4_096;
 const known = new Array<FieldName>(slots).fill(classify('Host'));
 
-/** The name that followed `previous` last time, if it stands at `from` with its colon. Most heads repeat the order of their lines. */
-export function expectedNameAt(view: DataView, from: number, end: number, previous: FieldName): FieldName | null {
-  const name = known[previous.nextSlot] as FieldName;
-  const { words } = name;
-  const lastAt = from + name.spelled.length + 1 - 4;
-  if (words.length === 0 || lastAt + 4 > end) return null;
-  for (let index = 0; index < words.length; index++)
-    if (view.getInt32(Math.min(from + 4 * index, lastAt), true) !== words[index]) return null;
-  return name;
-}
-
 /** The name between `from` and the colon at `to`. `hash`: any function of its bytes; it only selects the slot. */
-export function fieldNameAt(bytes: Buffer, from: number, to: number, hash: number, previous: FieldName): FieldName {
+function fieldNameAt(bytes: Buffer, from: number, to: number, hash: number): FieldName {
   const slot = hash & (slots - 1);
   const cached = known[slot] as FieldName;
-  previous.nextSlot = slot;
   if (cached.spelled.length === to - from && spells(bytes, from, cached.spelled)) return cached;
   const name = classify(bytes.toString('latin1', from, to));
   if (to - from <= cachedBytesMax) known[slot] = name;
@@ -416,8 +388,7 @@ export class ScannedLine {
 
 /** Checks every character of a head's lines, finds their end and notes where each is, in one pass. The next scan overwrites the notes. */
 export class LineScanner {
-  readonly #start = startOfHead();
-  readonly #lines = Array.from({ length: linesMax }, () => new ScannedLine(this.#start));
+  readonly #lines = Array.from({ length: linesMax }, () => new ScannedLine(classify('')));
   /** Complete lines that the last scan has found. */
   count = 0;
   /** The bytes of the last scan, and the same for reading words. */
@@ -434,35 +405,21 @@ export class LineScanner {
     if (bytes !== this.#bytes) this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#bytes = bytes;
     const view = this.#view;
-    let previous = this.#start;
     for (let at = from; at < end; this.count += 1) {
       if (bytes[at] === cr) return skipLineEnd(bytes, at, end);
       if (this.count === linesMax) return unusual;
       const line = this.line(this.count);
-      at = scanName(bytes, view, at, end, line, previous);
+      at = scanName(bytes, at, end, line);
       if (at >= 0) at = scanValue(bytes, view, at, end, line);
       if (at < 0) return at;
-      previous = line.name;
     }
     return incomplete;
   }
 }
 
 /** Returns the position after the colon. */
-function scanName(
-  bytes: Buffer,
-  view: DataView,
-  from: number,
-  end: number,
-  line: ScannedLine,
-  previous: FieldName,
-): number {
+function scanName(bytes: Buffer, from: number, end: number, line: ScannedLine): number {
   line.at = from;
-  const expected = expectedNameAt(view, from, end, previous);
-  if (expected !== null) {
-    line.name = expected;
-    return from + expected.spelled.length + 1;
-  }
   let at = from;
   let hash = 0;
   for (; at < end; at++) {
@@ -472,7 +429,7 @@ function scanName(
   }
   if (at === end) return incomplete;
   if (at === from || bytes[at] !== colon) return unusual;
-  line.name = fieldNameAt(bytes, from, at, hash, previous);
+  line.name = fieldNameAt(bytes, from, at, hash);
   return at + 1;
 }
 

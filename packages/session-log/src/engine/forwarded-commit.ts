@@ -38,7 +38,7 @@ export function commitForwarded(
   if (!(isUnused && isInOrder && mayReplace && goesOnFrom(record.mark, taken, from, base)))
     return { ...settled, verdict: 'refused', mark: null };
   const before = record.mark;
-  const { kind } = sessions.commit(session, old, commit);
+  const { kind } = sessions.append(session, old, commit);
   if (kind !== 'safe') return { ...settled, verdict: kind === 'gone' ? kind : 'refused', mark: null };
   if (found === 'missing') sessions.live.add(session);
   session.taken = extendForwarded(before, taken, from, base, record.mark);

@@ -218,6 +218,11 @@ export class LogEngine implements Engine {
     return handle.finally(() => this.#openings.get(request) === opening && this.#openings.delete(request));
   }
 
+  findServed(text: string, view: object | null): SessionId | null {
+    const session = this.#sessions.live.peek(text as SessionId);
+    return session !== undefined && view !== null && session.seen === view ? session.record.id : null;
+  }
+
   create(id: SessionId, request: RequestId, absoluteMs?: number): SessionHandle {
     const session = this.#sessions.create(id);
     if (absoluteMs !== undefined) session.record.expiresAt = Math.floor(this.#options.now()) + absoluteMs;
@@ -246,7 +251,7 @@ export class LogEngine implements Engine {
     const old = this.#replacedBy(input.bury);
     // If the old session has had another primary since the request opened it, the request's data is outdated.
     if (old === 'wait' || (old !== 'missing' && !old.running.includes(request))) return unknown;
-    const verdict = this.#sessions.commit(session, old === 'missing' ? null : old, commit, endedBytes);
+    const verdict = this.#sessions.append(session, old === 'missing' ? null : old, commit, endedBytes);
     if (verdict.kind === 'unwritable')
       this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.lastRefusal };
     if (verdict.kind !== 'safe') return verdict;

@@ -299,15 +299,22 @@ export class PrimarySessions {
    * `old` is the session that this one replaces, and `endedBytes` the size of one that it replaces and that has ended already. The record
    * changes only after the log has taken the commit.
    */
-  commit(session: LiveSession, old: LiveSession | null, asked: Commit, endedBytes?: number): Verdict {
-    const verdict = this.#commit(session, old, asked, asked.destroy, endedBytes);
+  append(session: LiveSession, old: LiveSession | null, asked: Commit, endedBytes?: number): Verdict {
+    const verdict = this.#tryAppend(session, old, asked, asked.destroy, endedBytes);
     if (verdict.kind !== 'unwritable') return verdict;
     if (!maySignOut(asked, session.record.attributes, old?.record.attributes ?? null)) return verdict;
     // The reserve is small, so the response is not stored for a retry.
-    return this.#commit(session, old, { ...asked, response: null }, true, endedBytes);
+    return this.#tryAppend(session, old, { ...asked, response: null }, true, endedBytes);
   }
 
-  #commit(session: LiveSession, old: LiveSession | null, asked: Commit, isEnd: boolean, endedBytes?: number): Verdict {
+  /** `isEnd`: the commit may use the room that is kept for sign-outs. */
+  #tryAppend(
+    session: LiveSession,
+    old: LiveSession | null,
+    asked: Commit,
+    isEnd: boolean,
+    endedBytes?: number,
+  ): Verdict {
     const { log, bounds, makeRoom } = this.#options;
     const { record, running } = session;
     const { id, bytes: bytesBefore } = record;

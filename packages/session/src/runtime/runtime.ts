@@ -39,6 +39,8 @@ export interface Participant {
   readonly endedSid?: string | undefined;
   /** The response is complete, and `reach` may wait for the end of the event loop's turn. */
   readonly mayCommitLater?: boolean;
+  /** `reach` will store nothing for an ended response, so it needs no copy of that response. */
+  readonly hasOnlyRead?: boolean;
 }
 
 /** Where a session lives, for an app that shows it to its users. */

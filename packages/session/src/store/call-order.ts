@@ -26,6 +26,11 @@ export class CallOrder {
   /** The latest unfinished call on each session. */
   readonly #pending = new TransientMap<SessionId, Promise<unknown>>();
 
+  /** Whether a call on this session would run at once. */
+  isIdle({ barrier }: Caller, id: SessionId): boolean {
+    return barrier === null && this.#pending.get(id) === undefined;
+  }
+
   /** Runs `work` when the earlier calls on this session are done; synchronously if there are none. */
   onSession<Result>({ barrier }: Caller, id: SessionId, work: () => Pending<Result>): Pending<Result> {
     const before = this.#pending.get(id);

@@ -78,7 +78,7 @@ export class ExplicitStore extends EventEmitter {
     else own.replaces = replaces;
     // The new session may never be saved. One that this version cannot read then stays whole.
     request?.watchers.push(() => {
-      const isDue = own?.replaces && request.deferred === null && (!isUnreadable || request.hasDestroyed(id));
+      const isDue = own?.replaces && request.heldWrite === null && (!isUnreadable || request.hasDestroyed(id));
       if (isDue && !request.hasDestroyed(replaces)) this.#store.destroy(replaces);
     });
     return id;

@@ -9,7 +9,14 @@ import { advanceBase, type Base, baseOf, markRead, readOf, setBase } from './bas
 import { type Caller, CallOrder, finishInOrder, type Pending, type StoreCallback } from './call-order.ts';
 import { type WantedExpiry, wantExpiry } from './expiry.ts';
 import { type SharedSession, SharedValues } from './shared-values.ts';
-import { attempt, type CallResult, failure, type OwnSession, StoreCommits, type StoreWrite } from './store-commits.ts';
+import {
+  type CallResult,
+  failure,
+  type OwnSession,
+  resultOfCall,
+  StoreCommits,
+  type StoreWrite,
+} from './store-commits.ts';
 import { type RequestStore, StoreRequest } from './store-request.ts';
 import type { StoreRules } from './store-rules.ts';
 import {
@@ -32,11 +39,6 @@ const atOnce = (callback: () => void): void => callback();
 
 type SetOptions = Partial<Pick<StoreWrite, 'generation' | 'skipped'>>;
 
-/** A write with what follows from its result. */
-interface PreparedWrite extends StoreWrite {
-  readonly settle?: (verdict: Verdict) => void;
-}
-
 /**
  * The calls of an express-session store, on Limpet's sessions (packages/session/README.md). Each takes effect at once and in order, and calls
  * back when it is stored. The response of the request that has made it waits too.
@@ -48,8 +50,8 @@ export class SessionStore implements RequestStore {
   readonly #key = Symbol('limpet.store-request');
   readonly #order = new CallOrder();
   readonly #outside: Caller = { last: null, barrier: null };
-  /** The requests whose write waits for their response. Any other call on the session commits it first. */
-  readonly #deferring = new TransientMap<SessionId, StoreRequest>();
+  /** The requests whose write waits for their response. Any other call on the session runs that write first. */
+  readonly #holders = new TransientMap<SessionId, StoreRequest>();
   readonly #unsaved = new Set<SessionId>();
   readonly #shared: SharedValues | null;
 
@@ -130,6 +132,10 @@ export class SessionStore implements RequestStore {
   /** Moves the expiry, and nothing else. */
   touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
     const request = this.#requestOf(session);
+    if (request !== null && this.#recordUse(request, sid, session)) {
+      callback?.(null, null);
+      return;
+    }
     this.#write(request, sid, callback, (id) => {
       const [base, own] = [baseOf(session), request?.ownOf(id) ?? null];
       const expiry = this.#expiryOf(session, sid, own !== null && base?.id === id ? base.cookie : null, own);
@@ -146,6 +152,7 @@ export class SessionStore implements RequestStore {
         carries: none,
         generation: undefined,
         skipped: undefined,
+        settle: undefined,
       };
     });
   }
@@ -159,7 +166,7 @@ export class SessionStore implements RequestStore {
       const own = request?.ownOf(id) ?? null;
       const end = (): Pending<CallResult> => {
         this.#shared?.drop(id);
-        return attempt(() => this.commits.end(id, own));
+        return resultOfCall(() => this.commits.end(id, own));
       };
       this.#change(request, id, 'change', () => this.#onSession(request, id, end), callback);
     }
@@ -186,7 +193,7 @@ export class SessionStore implements RequestStore {
   clear(work: () => Promise<unknown>, callback?: StoreCallback): void {
     const request = this.#requestOf(null);
     request?.destroyed(null);
-    const clear = () => attempt(() => this.#onAll(request, work).then(() => safe));
+    const clear = () => resultOfCall(() => this.#onAll(request, work).then(() => safe));
     this.#change(request, null, 'change', clear, callback);
   }
 
@@ -235,7 +242,10 @@ export class SessionStore implements RequestStore {
     const base: Base = { store: this, id, sid, cells, cookie: readCookie(handle, Date.now()), shared };
     const session = showSession(cells, base.cookie, values);
     markRead(session, base);
-    if (request?.current?.id === id && !request.current.isGenerated) request.lastRead = base;
+    if (request?.current?.id === id && !request.current.isGenerated) {
+      request.lastRead = base;
+      request.current.readMark = handle.mark;
+    }
     return session;
   }
 
@@ -257,6 +267,20 @@ export class SessionStore implements RequestStore {
     };
   }
 
+  /**
+   * The usual end of a request that has only read its session: nothing is pending, and the expiry needs no write. False if the `touch` has
+   * to take the way of a write.
+   */
+  #recordUse(request: StoreRequest, sid: string, session: StoredSession): boolean {
+    const { current: own, lastRead: base } = request;
+    if (own === null || base === null || own.sid !== sid || base !== baseOf(session) || !request.isHeldBack)
+      return false;
+    if (request.owner?.session !== session || request.last !== null || this.#holders.get(own.id) !== undefined)
+      return false;
+    if (!this.#order.isIdle(request, own.id) || base.cells === null) return false;
+    return this.commits.recordUse(own, base.cells.keys(), this.#expiryOf(session, sid, base.cookie, own));
+  }
+
   // ——— Writing ———
 
   /** An object that no middleware has made, or whose session the request has destroyed, gets an empty base. */
@@ -271,7 +295,7 @@ export class SessionStore implements RequestStore {
     return empty;
   }
 
-  #prepare(request: StoreRequest | null, session: StoredSession, base: Base, isWhole: boolean): PreparedWrite {
+  #prepare(request: StoreRequest | null, session: StoredSession, base: Base, isWhole: boolean): StoreWrite {
     const { id, sid } = base;
     const own = request?.ownOf(id) ?? null;
     const kind = base.cells === null ? 'replace' : isWhole ? 'overwrite' : 'merge';
@@ -330,52 +354,55 @@ export class SessionStore implements RequestStore {
     this.#saveValues(null, showSession(cells, null, this.rules.values), base);
   }
 
+  /** Turns a `set` or `touch` into a write, which `prepare` returns; null if there is nothing to write. */
   #write(
     request: StoreRequest | null,
     sid: string,
     callback: StoreCallback | undefined,
-    prepare: (id: SessionId) => PreparedWrite | null,
+    prepare: (id: SessionId) => StoreWrite | null,
   ): void {
     const id = this.#idOf(sid, request);
     // express-session splits a response that has to wait for its store. The gate waits instead, and commits the response with the change.
     const isHeld = id !== null && request?.isHeldBack === true && request.ownOf(id) !== null;
     const told = isHeld ? undefined : callback;
-    let write: PreparedWrite | null = null;
+    let write: StoreWrite | null = null;
     try {
       if (id === null) throw new LimpetError('LIMPET_FOREIGN_ID');
       write = prepare(id);
     } catch (error) {
       this.#change(request, id, 'change', () => failure(error), told);
     }
-    if (write !== null) this.#commit(request, write, told, isHeld);
+    if (write !== null && isHeld && effectOf(write) === 'change') this.#holdForResponse(request, write);
+    else if (write !== null) this.#runWrite(request, write, null, told);
     if (isHeld) callback?.(null, null);
   }
 
-  #commit(
+  /** The write waits for the gate, so that one append has both the change and the response. */
+  #holdForResponse(request: StoreRequest, write: StoreWrite): void {
+    this.releaseHeldWrite(request);
+    this.releaseHeldWrite(this.#holders.get(write.id));
+    this.#holders.set(write.id, request);
+    request.heldWrite = write;
+  }
+
+  /** Runs the write that the request holds, if any. `response` is stored with it. */
+  releaseHeldWrite(request: StoreRequest | undefined, response: Uint8Array | null = null): void {
+    const write = request?.heldWrite ?? null;
+    if (request === undefined || write === null) return;
+    request.heldWrite = null;
+    this.#holders.delete(write.id);
+    this.#runWrite(request, write, response, undefined);
+  }
+
+  /** Gives the write to the engine, after the earlier calls on its session. */
+  #runWrite(
     request: StoreRequest | null,
-    write: PreparedWrite,
+    write: StoreWrite,
+    response: Uint8Array | null,
     callback: StoreCallback | undefined,
-    isHeld: boolean,
   ): void {
-    const { id, kind } = write;
-    const isChange = hasValues(write) || kind === 'replace' || kind === 'overwrite';
-    const commit = (response: Uint8Array | null): void => {
-      const work = () => attempt(() => this.commits.write(write, response), write.settle);
-      const effect = isChange ? 'change' : kind === 'touch' ? 'touch' : 'same';
-      this.#change(request, id, effect, () => this.#onSession(request, id, work), callback);
-    };
-    if (request === null || !isHeld || !isChange) {
-      commit(null);
-      return;
-    }
-    request.flush();
-    this.#deferring.get(id)?.flush();
-    this.#deferring.set(id, request);
-    const deferred = (response: Uint8Array | null): void => {
-      this.#deferring.delete(id);
-      commit(response);
-    };
-    request.deferred = deferred;
+    const work = () => resultOfCall(() => this.commits.write(write, response), write.settle);
+    this.#change(request, write.id, effectOf(write), () => this.#onSession(request, write.id, work), callback);
   }
 
   // ——— Order and results ———
@@ -384,7 +411,7 @@ export class SessionStore implements RequestStore {
   #change(
     request: StoreRequest | null,
     id: SessionId | null,
-    effect: 'change' | 'same' | 'touch',
+    effect: WriteEffect,
     call: () => Pending<CallResult>,
     callback: StoreCallback | undefined,
   ): void {
@@ -423,12 +450,12 @@ export class SessionStore implements RequestStore {
   }
 
   #onSession<Result>(request: StoreRequest | null, id: SessionId, work: () => Pending<Result>): Pending<Result> {
-    this.#deferring.get(id)?.flush();
+    this.releaseHeldWrite(this.#holders.get(id));
     return this.#order.onSession(request ?? this.#outside, id, work);
   }
 
   #onAll<Result>(request: StoreRequest | null, work: () => Promise<Result>): Promise<Result> {
-    for (const deferring of this.#deferring.values()) deferring.flush();
+    for (const holder of this.#holders.values()) this.releaseHeldWrite(holder);
     return this.#order.onAll(request ?? this.#outside, work);
   }
 
@@ -456,6 +483,14 @@ export class SessionStore implements RequestStore {
 }
 
 const hasValues = ({ set, remove }: StoreWrite): boolean => set.size + remove.length > 0;
+
+/** `same`: a `set` that has found no differences. */
+type WriteEffect = 'change' | 'same' | 'touch';
+
+function effectOf(write: StoreWrite): WriteEffect {
+  if (write.kind === 'touch') return 'touch';
+  return write.kind === 'merge' && !hasValues(write) ? 'same' : 'change';
+}
 
 const isAppFault = ({ kind }: Verdict): boolean => kind === 'too-large' || kind === 'refused';
 

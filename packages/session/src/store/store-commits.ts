@@ -35,6 +35,8 @@ export interface OwnSession {
   readonly context: StoreContext;
   /** Null while there is none. */
   handle: SessionHandle | null;
+  /** The version that the request has read last. */
+  readMark: SessionHandle['mark'] | null;
   /** The request has generated the id. */
   readonly isGenerated: boolean;
   /** What the session's request log has of this request. */
@@ -66,6 +68,8 @@ export interface StoreWrite {
   generation: unknown;
   /** Called in place of the write. `foreign`: the key is that of a session in another store. `outdated`: `generation` has ended. */
   skipped: ((why: 'foreign' | 'outdated') => void) | undefined;
+  /** Gets the verdict before the next call on the session begins. */
+  readonly settle: ((verdict: Verdict) => void) | undefined;
 }
 
 /** The result of a call that changes sessions: for the gate, and for the callback. */
@@ -82,7 +86,7 @@ export const failure = (error: unknown): CallResult => ({
 });
 
 /** Never throws or rejects. `settle` gets the verdict before the next call on the session begins. */
-export function attempt(work: () => PendingVerdict, settle?: (verdict: Verdict) => void): Pending<CallResult> {
+export function resultOfCall(work: () => PendingVerdict, settle?: (verdict: Verdict) => void): Pending<CallResult> {
   let ended: Pending<CallResult>;
   try {
     const result = work();
@@ -122,6 +126,21 @@ export class StoreCommits {
     return this.#rules.lifeOf === undefined && hasExpired(handle, Date.now());
   }
 
+  /** Records a use of a session that is still as its request has read it, with these attributes. False if a `touch` would have to write more. */
+  recordUse(own: OwnSession, attributes: Iterable<string>, expiry: WantedExpiry): boolean {
+    const { handle } = own;
+    const rules = this.#rules;
+    if (handle === null || handle.mark !== own.readMark || handle.deleted || own.isClosed || this.isExpired(handle))
+      return false;
+    let isEmpty = true;
+    for (const name of attributes) isEmpty &&= !isAppData(name);
+    if (changeExpiry(handle, expiry, rules.idle, isEmpty, Date.now()).attributes.length > 0) return false;
+    if (rules.labels(handle, own.sid, own.req).length > 0) return false;
+    rules.engine().touch(handle);
+    own.isUsed = true;
+    return true;
+  }
+
   /** `response` is stored with the change, for a retry. Throws LIMPET_SESSION_TOO_LARGE and LIMPET_SESSION_SCHEMA. */
   write(write: StoreWrite, response: Uint8Array | null): PendingVerdict {
     const rules = this.#rules;
@@ -129,7 +148,7 @@ export class StoreCommits {
     const create = (request: RequestId): PendingVerdict => {
       const handle = rules.engine().create(id, request);
       if (own?.isClosed === false) own.handle = handle;
-      return this.#commit(handle, request, write, response);
+      return this.#sendChange(handle, request, write, response);
     };
     // An id that Limpet has just generated cannot be in use. One of the app's generator can.
     if (write.isNew && write.sid === id && own?.handle === null && !own.isClosed) return create(own.context.request);
@@ -148,7 +167,7 @@ export class StoreCommits {
         return safe;
       }
       assertReadable(handle);
-      return kind === 'touch' && this.isExpired(handle) ? safe : this.#commit(handle, request, write, response);
+      return kind === 'touch' && this.isExpired(handle) ? safe : this.#sendChange(handle, request, write, response);
     });
   }
 
@@ -179,7 +198,8 @@ export class StoreCommits {
     );
   }
 
-  #commit(handle: SessionHandle, request: RequestId, write: StoreWrite, answer: Uint8Array | null): PendingVerdict {
+  /** Completes the write to a change, and has the engine commit that. */
+  #sendChange(handle: SessionHandle, request: RequestId, write: StoreWrite, answer: Uint8Array | null): PendingVerdict {
     const engine = this.#rules.engine();
     const { own, carries } = write;
     const isNew = handle.mark.version === 0;

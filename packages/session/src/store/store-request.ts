@@ -9,7 +9,7 @@ import type { Base } from './base.ts';
 import { andThen, type Caller } from './call-order.ts';
 import { hasLifetime } from './expiry.ts';
 import type { SharedSession } from './shared-values.ts';
-import type { OwnSession, StoreCommits, StoreContext } from './store-commits.ts';
+import type { OwnSession, StoreCommits, StoreContext, StoreWrite } from './store-commits.ts';
 import type { StoreRules } from './store-rules.ts';
 
 /** What a request needs of its store. */
@@ -18,6 +18,7 @@ export interface RequestStore {
   readonly commits: StoreCommits;
   /** Stores the changes that the middleware would save too late or never. */
   saveUnsaved(request: StoreRequest): void;
+  releaseHeldWrite(request: StoreRequest, response: Uint8Array | null): void;
 }
 
 /** A call whose change is not stored. `isTold`: the app has got the error. */
@@ -42,7 +43,7 @@ export class StoreRequest implements Participant, Caller {
   /** What the request has read last of its own session. */
   lastRead: Base | null = null;
   /** The write that the middleware has made in `res.end()`. It waits for the response, so that both are in one commit. */
-  deferred: ((response: Uint8Array | null) => void) | null = null;
+  heldWrite: StoreWrite | null = null;
   /** Run before each commit point. */
   readonly watchers: (() => void)[] = [];
   readonly #store: RequestStore;
@@ -107,6 +108,7 @@ export class StoreRequest implements Participant, Caller {
       req,
       context,
       handle: null,
+      readMark: null,
       isGenerated,
       logged: 'nothing',
       isUsed: false,
@@ -170,12 +172,6 @@ export class StoreRequest implements Participant, Caller {
     refuseRequest({ req: this.req, res: this.res, context: this.context, commit: () => safe }, error);
   }
 
-  flush(response: Uint8Array | null = null): void {
-    const { deferred } = this;
-    this.deferred = null;
-    deferred?.(response);
-  }
-
   // ——— Participant ———
 
   get cookieName(): string | undefined {
@@ -188,8 +184,14 @@ export class StoreRequest implements Participant, Caller {
     return hasEnded && !this.hasDestroyed(own.id) ? own.sid : undefined;
   }
 
+  /** True once the middleware has called `set` or `touch` in `res.end()`. A memory store, too, would hold the response for a turn. */
   get mayCommitLater(): boolean {
-    return this.deferred !== null;
+    return this.heldWrite !== null || (this.#phase === 'ending' && this.current?.isUsed === true);
+  }
+
+  get hasOnlyRead(): boolean {
+    const isQuiet = this.heldWrite === null && this.last === null && this.context.keyed === null;
+    return isQuiet && this.watchers.length + this.#shared.length === 0 && this.current?.logged === 'nothing';
   }
 
   reach(response: Uint8Array | null): PendingVerdict {
@@ -199,7 +201,7 @@ export class StoreRequest implements Participant, Caller {
     if (this.res.writableEnded || this.#jsonError() === null) this.#store.saveUnsaved(this);
     else this.failed(null, unstorable, false);
     // A response that may still be refused must not be stored.
-    this.flush(this.last === null && this.#failures.length === 0 ? response : null);
+    this.#store.releaseHeldWrite(this, this.last === null && this.#failures.length === 0 ? response : null);
     if (this.last === null) return this.#conclude(response);
     return this.#whenDone().then(() => this.#conclude(response));
   }

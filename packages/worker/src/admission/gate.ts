@@ -229,24 +229,24 @@ export class Gate {
     else if (gated === null) this.#native(chunks, done);
     else if (gated.participant === null || (!this.#headOut && isInterim(chunks))) this.#release(gated, chunks, done);
     // An app that refuses an upgrade may close the socket in this tick. One that accepts it may still change the session in this tick.
-    else if (gated.response === null && !isSwitching(chunks)) this.#commit(gated, chunks, done);
+    else if (gated.response === null && !isSwitching(chunks)) this.#reachCommitPoint(gated, chunks, done);
     // One immediate for each response, because the app's `finish` listeners run in its async context.
-    else if (gated.participant.mayCommitLater) setImmediate(() => this.#commit(gated, chunks, done));
+    else if (gated.participant.mayCommitLater) setImmediate(() => this.#reachCommitPoint(gated, chunks, done));
     // `end()` writes before it sets `writableEnded`, so only the next tick shows whether the response is complete.
-    else process.nextTick(() => this.#commit(gated, chunks, done));
+    else process.nextTick(() => this.#reachCommitPoint(gated, chunks, done));
   }
 
-  /** A commit point: commits everything that the request has used so far. */
-  #commit(gated: GatedRequest, written: readonly WriteChunk[], done: WriteCallback): void {
+  /** Has the participant commit everything that the request has used so far, and then sends or refuses the bytes. */
+  #reachCommitPoint(gated: GatedRequest, written: readonly WriteChunk[], done: WriteCallback): void {
     const participant = gated.participant;
     if (participant === null || this.#socket.destroyed) {
       this.#release(gated, written, done);
       return;
     }
-    const isWhole = this.#isWhole(gated, written);
-    const chunks = this.#headOut ? written : markPrivate(written, participant.cookieName, gated.cookieLine?.() ?? '');
+    const isWhole = participant.hasOnlyRead !== true && this.#isWhole(gated, written);
+    const chunks = this.#headOut ? written : markPrivate(written, participant, gated.cookieLine?.() ?? '');
     if (!this.#headOut) this.#headGrowth = (chunks[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
-    const verdict = commitPoint(participant, gated.request, isWhole ? smallResponse(chunks) : null);
+    const verdict = reachSafely(participant, gated.request, isWhole ? smallResponse(chunks) : null);
     if (verdict instanceof Promise) this.#await(gated, verdict, chunks, done);
     else this.#applyVerdict(gated, verdict, chunks, done);
   }
@@ -366,7 +366,7 @@ function within(waitMs: number, request: RequestId, verdict: Promise<Verdict>, d
   );
 }
 
-function commitPoint(
+function reachSafely(
   participant: Participant,
   request: RequestId,
   response: Buffer | null,

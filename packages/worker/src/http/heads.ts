@@ -91,8 +91,11 @@ const cacheLine = new RegExp(`^(?:cache-control|${sharedCacheHeaders.join('|')})
 
 const anyCookie = /set-cookie: /i;
 
-const setsCookie = (head: string, name: string): boolean =>
-  anyCookie.test(head) && head.toLowerCase().includes(`set-cookie: ${name.toLowerCase()}`);
+/** The session's `cookieName` is read only for a head that sets a cookie, because finding it may take a look at the caching headers. */
+function setsCookie(head: string, session: { readonly cookieName?: string | undefined }): boolean {
+  const name = anyCookie.test(head) ? session.cookieName : undefined;
+  return name !== undefined && head.toLowerCase().includes(`set-cookie: ${name.toLowerCase()}`);
+}
 
 /**
  * Keeps a response that sets the session cookie out of shared caches, which the app's own session middleware does not do. `cookieLine`:
@@ -100,13 +103,13 @@ const setsCookie = (head: string, name: string): boolean =>
  */
 export function markPrivate(
   chunks: readonly WriteChunk[],
-  cookieName: string | undefined,
+  session: { readonly cookieName?: string | undefined },
   cookieLine: string,
 ): readonly WriteChunk[] {
   const first = chunks[0];
-  if ((cookieName === undefined && cookieLine === '') || typeof first?.chunk !== 'string') return chunks;
+  if (typeof first?.chunk !== 'string') return chunks;
   const end = first.chunk.indexOf(crlf + crlf, skipInterim(first));
-  if (end < 0 || (cookieLine === '' && !setsCookie(first.chunk.slice(0, end), cookieName ?? ''))) return chunks;
+  if (end < 0 || (cookieLine === '' && !setsCookie(first.chunk.slice(0, end), session))) return chunks;
   const head = first.chunk.slice(0, end).split(crlf);
   const control = head.filter((line) => /^cache-control:/i.test(line)).map((line) => line.slice(line.indexOf(':') + 1));
   const kept = head.filter((line) => !cacheLine.test(line));

@@ -50,6 +50,8 @@ const names: readonly string[] = [
   internalHeaders.others,
 ];
 
+const noValues: readonly undefined[] = names.map(() => undefined);
+
 const attemptMax = 1000;
 const deadlineMsMax = 600_000;
 
@@ -62,7 +64,7 @@ export function extractInternalHead(req: IncomingMessage): InternalHead | null {
   let end = raw.length;
   while (end >= 2 && framing.has((raw[end - 2] ?? '').toLowerCase())) end -= 2;
   let start = end;
-  const values: (string | undefined)[] = names.map(() => undefined);
+  const values: (string | undefined)[] = noValues.slice();
   // Only the trailing headers count. If a client's header of the same name slips through, it precedes the balancer's and is ignored.
   for (; start >= 2; start -= 2) {
     const name = (raw[start - 2] ?? '').toLowerCase();
@@ -99,11 +101,12 @@ function clientIn(raw: readonly string[], end: number): string {
 
 /** `values`: in the order of `names`. The other lines end at `end` of `raw`. */
 function readHead(values: readonly (string | undefined)[], raw: readonly string[], end: number): InternalHead | null {
-  const [id = '', number = '', count = '1', prior, session = null, key, deadline, admit, probe, client, others] =
-    values;
+  // By index, because destructuring a list runs its iterator.
+  const { 0: id = '', 1: number = '', 2: count, 3: prior, 4: session = null, 5: key, 6: deadline } = values;
+  const { 7: admit, 8: probe, 9: client, 10: others } = values;
   const request = parseRequestId(id);
   const view = readView(number);
-  const attempt = readCount(count, attemptMax);
+  const attempt = count === undefined || count === '1' ? 1 : readCount(count, attemptMax);
   if (request === null || view === null || attempt === null || attempt === 0) return null;
   return {
     request,
