@@ -1,5 +1,5 @@
 // Figures of this machine, printed as tables; not a test. `npm run bench [-- <part> ... --node <program>]`; `parts` below has the names.
-// All processes are real, started by `limpet start`; processor time is read from /proc/<pid>/stat.
+// All processes are real, started by `limpet start`; processor time is read from /proc.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
@@ -12,13 +12,15 @@ import { benchProxies } from './bench/proxies/proxies.mjs';
 import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
-import { benchAdopted } from './bench/stacks/adopted.mjs';
-import { benchStack } from './bench/stacks/stack.mjs';
+import { benchLayers, benchPage, benchStack } from './bench/stacks/stack.mjs';
+import { benchSteps } from './bench/stacks/steps.mjs';
 
 /** A benchmark stays only while a page or a test cites its figures. */
 const parts = {
   stack: benchStack,
-  adopted: benchAdopted,
+  page: benchPage,
+  layers: benchLayers,
+  steps: benchSteps,
   sessions: benchSessions,
   express: benchExpress,
   proxies: benchProxies,

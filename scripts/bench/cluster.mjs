@@ -1,5 +1,5 @@
 // What every part of the bench does: start a cluster, make users, load it, read processor time.
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
@@ -16,12 +16,12 @@ export function printTable(title, rows) {
   for (const [name, value] of rows) console.log(`  ${name.padEnd(52)} ${value}`);
 }
 
-/** User and system time of a process so far, in microseconds. */
-export function cpuOf(pid) {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) * 10_000;
-}
+/** The processor time of a process's threads so far, in microseconds. The scheduler counts nanoseconds, where /proc/<pid>/stat has 10 ms. */
+export const cpuOf = (pid) =>
+  readdirSync(`/proc/${pid}/task`).reduce(
+    (us, thread) => us + Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10) / 1_000,
+    0,
+  );
 
 /**
  * Starts a cluster with the tests' launcher. `file` is the app, or null if there are only upstreams. `bin` is the command of another

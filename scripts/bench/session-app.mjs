@@ -1,5 +1,5 @@
 // An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
-// under Express, or with APP=plain as a plain node:http server.
+// under Express, or with APP=plain as a plain node:http server. With APP=page, Express shows the number on a page with products from SQLite.
 import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 
@@ -44,12 +44,28 @@ function respondPlain(req, res) {
   else withSession(req, res, respond);
 }
 
+/** What an ordinary page does: one query of 20 rows by an index, and a template that escapes their text. */
+async function makePage() {
+  const [{ DatabaseSync }, { default: ejs }] = await Promise.all([import('node:sqlite'), import('ejs')]);
+  const database = new DatabaseSync(':memory:');
+  database.exec(`CREATE TABLE products (id INTEGER PRIMARY KEY, shelf INTEGER, name TEXT, about TEXT, cents INTEGER);
+    WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 10000)
+    INSERT INTO products SELECT n, n % 100, 'Product ' || n, 'Light & strong, in size ' || hex(randomblob(24)), abs(random() % 10000) FROM numbers;
+    CREATE INDEX by_shelf ON products (shelf)`);
+  const cheapest = database.prepare('SELECT * FROM products WHERE shelf = ? ORDER BY cents LIMIT 20');
+  const render =
+    ejs.compile(`<!doctype html><title>Shop</title><script type="application/json">{"count":<%= count %>}</script><ul>
+    <% for (const one of products) { %><li><a href="/products/<%= one.id %>"><%= one.name %></a><p><%= one.about %></p><b><%= (one.cents / 100).toFixed(2) %></b></li>
+    <% } %></ul>`);
+  return (req, res) => res.send(render({ count: count(req), products: cheapest.all(Math.floor(Math.random() * 100)) }));
+}
+
 async function makeExpress() {
   const { default: express } = await import('express');
   const app = express();
   app.disable('x-powered-by').disable('etag');
   if (withSession !== null) app.use(withSession);
-  return app.all('/', (req, res) => res.json({ count: count(req) }));
+  return app.all('/', process.env.APP === 'page' ? await makePage() : (req, res) => res.json({ count: count(req) }));
 }
 
 const server = createServer({ keepAliveTimeout: 0 }, process.env.APP === 'plain' ? respondPlain : await makeExpress());

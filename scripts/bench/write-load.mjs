@@ -34,7 +34,8 @@ export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1
     user.isBusy = false;
     user.cookie ??= set?.split(';')[0];
     user.count = hasSessions ? user.count + Number(method === 'POST') : 1;
-    if (text !== `{"count":${user.count}}`) throw new Error(`expected count ${user.count}, got ${status} ${text}`);
+    if (!text.includes(`{"count":${user.count}}`))
+      throw new Error(`expected count ${user.count}, got ${status} ${text}`);
   };
   const run = async (count, atOnce = connections, writeEvery = usualEvery) => {
     let left = count;

@@ -6,7 +6,7 @@ import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';
 import { type ClusterLog, isUnsaved } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
-import { watchSlowStart } from '../output/start-progress.ts';
+import { hintWhenNotReady } from '../output/start-progress.ts';
 import { messageOf } from '../output/units.ts';
 import type { StartPlanner, StartRequest } from '../start/plan-start.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -114,7 +114,7 @@ export async function runCluster(
     }
   });
 
-  const hintAtListen = watchSlowStart(first.settings, log.info);
+  const hintAtListen = hintWhenNotReady(first.settings, log.info);
   const onEvent = (event: ClusterEvent): void => {
     // From its first event on, the log owns the terminal.
     screen.progress(null);

@@ -9,7 +9,7 @@ const printMs = 1_000;
 const hintAfterMs = 4_000;
 
 /** Returns a listener for events, which says once what Limpet waits for if no worker is ready after a few seconds. */
-export function watchSlowStart(
+export function hintWhenNotReady(
   { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
   print: (line: string) => void,
 ): (event: ClusterEvent) => void {

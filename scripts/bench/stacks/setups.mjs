@@ -1,0 +1,72 @@
+// The stacks that the benchmarks compare. Each runs session-app.mjs, and has a `url`, a `stop`, and the pids of its `workers`, of the proxy in
+// `front`, and of the `others`.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { startCluster } from '../cluster.mjs';
+import { startNginx } from '../proxies/contenders.mjs';
+import { startRedis } from '../redis.mjs';
+
+export const ownClone = fileURLToPath(new URL('../../../', import.meta.url));
+export const appFile = join(ownClone, 'scripts/bench/session-app.mjs');
+export const peerName = 'nginx, connect-redis, Redis';
+
+/**
+ * Copies the build of a clone, with this benchmark's app beside it. Workers run the Limpet that their app would import, so the app's own
+ * folder would give them this clone's. The copy is removed when the benchmark ends.
+ */
+export function copyBuild(clone) {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-build-'));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  for (const path of ['package.json', 'packages/limpet/bin', 'packages/limpet/bundle', 'packages/dashboard/dist'])
+    cpSync(join(clone, path), join(folder, path), { recursive: true });
+  cpSync(appFile, join(folder, 'app.mjs'));
+  mkdirSync(join(folder, 'node_modules'));
+  for (const name of readdirSync(join(ownClone, 'node_modules')))
+    if (name !== 'limpet') symlinkSync(join(ownClone, 'node_modules', name), join(folder, 'node_modules', name));
+  return folder;
+}
+
+/** `build`: a folder from `copyBuild`. */
+export async function startLimpet(env, { build = null, nodes = 2, flags = [] } = {}) {
+  const [file, bin] =
+    build === null ? [appFile] : [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
+  const cluster = await startCluster(env, ['--nodes', String(nodes), ...flags], null, file, bin);
+  const status = await cluster.status();
+  const pidsOf = (processes) => processes.map(({ pid }) => pid);
+  return {
+    ...cluster,
+    workers: pidsOf(status.nodes),
+    front: pidsOf(status.balancers),
+    others: [status.supervisor.pid],
+  };
+}
+
+/** Calls `start` with the variables for a Redis of its own, and counts that Redis among the setup's processes. */
+async function withRedis(start) {
+  const redis = await startRedis();
+  if (redis === null) throw new Error('this benchmark needs redis-server');
+  const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url });
+  return { ...setup, others: [redis.pid], stop: async () => Promise.all([await setup.stop(), redis.stop()]) };
+}
+
+export async function startBehindNginx(env) {
+  const nginx = await startNginx(false, { file: appFile, env });
+  if (nginx === null) throw new Error('this benchmark needs nginx');
+  const workers = nginx.others.map(({ child }) => child.pid);
+  return { url: `http://127.0.0.1:${nginx.port}`, stop: nginx.stop, workers, front: nginx.pids, others: [] };
+}
+
+export const startPeer = (env = {}) => withRedis((redis) => startBehindNginx({ ...env, ...redis }));
+
+export const startNodeCluster = (env = {}) =>
+  withRedis(async (redis) => {
+    const child = fork(new URL('cluster-app.mjs', import.meta.url), {
+      env: { ...process.env, ...env, ...redis, PORT: '0' },
+    });
+    const [{ port, workers }] = await once(child, 'message');
+    return { url: `http://127.0.0.1:${port}`, stop: () => child.kill(), workers, front: [child.pid] };
+  });
