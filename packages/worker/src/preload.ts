@@ -4,18 +4,20 @@
  */
 import { isMainThread } from 'node:worker_threads';
 import { consumeIdentity } from './control/identity.ts';
-import { enableCompileCache } from './process/compile-cache.ts';
+import { compileEagerly, enableCompileCache, loadBuiltins } from './process/compile-cache.ts';
 import { hideFlags, markMainModule, setWorkerFlags } from './process/node-settings.ts';
 
 const run = isMainThread ? consumeIdentity(process.env) : null;
 hideFlags(run?.flags);
 if (run !== null) {
+  await loadBuiltins();
   setWorkerFlags();
   // After the flags, because V8 accepts only code that was compiled with the same ones.
   enableCompileCache(run.compileCache);
   markMainModule();
   // Imported dynamically, so that the app's threads do not load the whole worker.
-  await (await import('./start.ts')).startWorker(run);
+  const { startWorker } = await compileEagerly(() => import('./start.ts'));
+  await startWorker(run);
   const service = process.env.LIMPET_SERVICE_NAME;
   if (service) (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
 }

@@ -40,6 +40,7 @@ import { hideInstanceFromConfig } from './process/node-config.ts';
 import { findMissingInternals } from './process/node-internals.ts';
 import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
 import { lowerHelperPriority } from './process/thread-priority.ts';
+import { yieldWhileLoading } from './process/yield-processor.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
 import { createEmptySession, findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
@@ -174,6 +175,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   // The app may share the client that a store module exports.
   const ownsEarlyConnections = welcome.store.includes('://');
   const findEsModules = watchAppMemory(memory, findings, { ownFolders, ownsEarlyConnections });
+  let stopYielding = (): void => {};
   const notes = new PortNotices();
   const announce = (text: string): void => {
     notes.add(text);
@@ -182,6 +184,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   let startMemoryBytes: number | undefined;
   const readiness = new Readiness(welcome.waitReady, () => {
     findEsModules();
+    stopYielding();
     flushCompileCache();
     startMemoryBytes ??= process.memoryUsage.rss();
     control.send({ kind: 'ready', memoryBytes: startMemoryBytes, notes: notes.all, askedPort: listener.askedPort });
@@ -251,8 +254,9 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   });
   // The control link is unreferenced, so without a timer the waiting process would exit.
   const alive = setInterval(() => {}, 60_000);
-  await control.mayRun;
+  const yieldMs = await control.mayRun;
   clearInterval(alive);
+  if (yieldMs > 0) stopYielding = yieldWhileLoading(yieldMs);
   prepareLazyFramework();
 }
 

@@ -89,6 +89,7 @@ export class Membership {
       case 'ready':
         return this.#onReady(event, nowMs);
       case 'died':
+        this.#slowStart.recordDeath(event.death.node);
         return this.#bury(event.death, nowMs);
       case 'left':
         return this.#part(event.node, event.incarnation, nowMs);
@@ -121,6 +122,10 @@ export class Membership {
       default:
         return unreachable(event);
     }
+  }
+
+  isBusy(nowMs: number): boolean {
+    return this.#view !== null && this.#slowStart.isBusy(this.#view, nowMs);
   }
 
   /** Publishes the first view of this term: the inherited view without the members that have died since. */

@@ -19,7 +19,7 @@ import {
   undrain,
 } from './harness.test-suite.ts';
 import { Membership } from './membership.ts';
-import { slowStartStepMsMax } from './slow-start.ts';
+import { returnStepMsMax, slowStartStepMsMax } from './slow-start.ts';
 
 const viewOf = ({ view }: Membership): View => view as View;
 const shareOf = (membership: Membership, node = n3): number => viewOf(membership).slowStart?.nodes[node] ?? 1;
@@ -27,8 +27,8 @@ const makeBusy = (membership: Membership, nowMs = 0) => membership.step({ kind: 
 const report = (membership: Membership, node: NodeId, busy: number, view = viewOf(membership)) =>
   membership.step({ kind: 'load', node, view, busy }, 0);
 
-/** A busy cluster of three nodes to which n3 has just returned. */
-function returned(): Membership {
+/** A busy cluster of three nodes in which n3 has died, and has just joined again. */
+function revived(): Membership {
   const membership = settledWith([n1, n2, n3]);
   makeBusy(membership);
   membership.step(killed(n3), 0);
@@ -36,7 +36,35 @@ function returned(): Membership {
   return membership;
 }
 
+/** The same after its first users have come, at the share with which a new node begins. */
+function returned(): Membership {
+  const membership = revived();
+  for (let step = 0; step < 2; step++) report(membership, n3, 0);
+  return membership;
+}
+
 describe('a worker that joins', () => {
+  test('begins with very few users after a death', () => {
+    const membership = revived();
+    const shares = [shareOf(membership)];
+    for (let step = 0; step < 3; step++) shares.push(report(membership, n3, 0) && shareOf(membership));
+    expect(shares).toEqual([1 / 256, 1 / 64, 1 / 16, 1 / 8]);
+  });
+
+  test('begins with more users, and gets the next ones sooner, after a restart', () => {
+    const membership = settledWith([n1, n2, n3]);
+    makeBusy(membership);
+    membership.step(drain(n3), 0);
+    reportAll(membership);
+    membership.step({ kind: 'left', node: n3, incarnation: 1 }, 0);
+    membership.step(undrain(n3), 0);
+    membership.step(ready(n3, 2), 0);
+    reportAll(membership);
+    expect(shareOf(membership)).toBe(1 / 16);
+    membership.step({ kind: 'tick' }, slowStartStepMsMax);
+    expect(shareOf(membership)).toBe(1 / 8);
+  });
+
   test('gets its whole share at once in a quiet cluster, and long after a burst', () => {
     const membership = settledWith([n1, n2, n3]);
     makeBusy(membership);
@@ -73,8 +101,8 @@ describe('a worker that joins', () => {
   test('keeps its share while it is busy, until the time of the step is over', () => {
     const membership = returned();
     expect(report(membership, n3, 0.8)).toEqual([]);
-    expect(membership.step({ kind: 'tick' }, slowStartStepMsMax - 1)).toEqual([]);
-    membership.step({ kind: 'tick' }, slowStartStepMsMax);
+    expect(membership.step({ kind: 'tick' }, returnStepMsMax - 1)).toEqual([]);
+    membership.step({ kind: 'tick' }, returnStepMsMax);
     expect(shareOf(membership)).toBe(1 / 8);
   });
 

@@ -9,10 +9,14 @@ import {
 
 /** A new process begins with this share of its users. Each step doubles it. */
 export const slowStartShare = 1 / 16;
+/** A node that returns after a death begins with this share, so that its first users come one at a time. Each step up to `slowStartShare` quadruples it. */
+export const returnShare = 1 / 256;
 /** Members report their load this often during a slow start, so no step is shorter. */
 export const loadReportMs = 200;
 /** The next step follows after this time whatever the load, so a slow start takes at most four times as long. */
 export const slowStartStepMsMax = 1_000;
+/** The same for a node that returns after a death, for which nobody waits. */
+export const returnStepMsMax = 3_000;
 /** A new process keeps up while its event loop is busy for less than this share of the time: twice the load still leaves it room. */
 const keepsUpBelow = 0.3;
 /** Below this many requests a second for each member, a request finds even cold code idle, and steps would only delay the join. */
@@ -37,6 +41,13 @@ export class SlowStart {
   /** Addresses of the members that have run the main version, and so have served users. */
   #warm: ReadonlySet<string> = new Set();
 
+  /** The nodes whose last worker has died, until they have all their users again. */
+  readonly #returning = new Set<string>();
+
+  recordDeath(node: NodeId): void {
+    this.#returning.add(node);
+  }
+
   recordRequests(requests: number, nowMs: number): void {
     this.#requests = this.#recentRequests(nowMs) + requests;
     this.#requestsAtMs = nowMs;
@@ -54,6 +65,7 @@ export class SlowStart {
     const isWarm = (member: Member): boolean => (member.arm ?? 0) === main || this.#warm.has(formatAddress(member));
     this.#warm = new Set(Object.values(view.members).filter(isWarm).map(formatAddress));
     this.#reported.clear();
+    for (const node of view.ring) if (view.slowStart?.nodes[node] === undefined) this.#returning.delete(node);
     this.#viewAtMs = nowMs;
   }
 
@@ -64,9 +76,12 @@ export class SlowStart {
     // A member whose drain was cancelled is warm. The nodes of a deploy have no users until the shift.
     const getsUsers = before.members[node] === undefined && (versionSlot === main || versionSlot === shift?.to);
     const hasPeers = before.ring.some((other) => versionSlotAt(before, other) === versionSlot);
-    if (!getsUsers || !hasPeers || !this.#isBusy(before, nowMs)) return view;
+    if (!getsUsers || !hasPeers || !this.isBusy(before, nowMs)) return view;
     const shares = view.slowStart ?? noSlowStart;
-    return withShares(view, { ...shares, nodes: { ...shares.nodes, [node]: slowStartShare } });
+    return withShares(view, {
+      ...shares,
+      nodes: { ...shares.nodes, [node]: this.#returning.has(node) ? returnShare : slowStartShare },
+    });
   }
 
   /** `view`, which has new placement rules, with the first share for a shift to processes that have not served yet. */
@@ -76,7 +91,7 @@ export class SlowStart {
     // Only the first move of users begins slowly. A later one finds warm code, and so does a rollback, which must not wait.
     const isFirst = is !== null && is.below > 0 && (was === null || was.below === 0);
     const isCold = membersOf(view, is?.to).some((member) => !this.#warm.has(formatAddress(member)));
-    const shift = isFirst && isCold && this.#isBusy(before, nowMs) ? slowStartShare : 1;
+    const shift = isFirst && isCold && this.isBusy(before, nowMs) ? slowStartShare : 1;
     return withShares(view, { ...(view.slowStart ?? noSlowStart), shift });
   }
 
@@ -86,15 +101,18 @@ export class SlowStart {
     if (shares === undefined) return null;
     const targets = shares.shift < 1 ? membersOf(view, view.homing?.shift?.to).map(({ id }) => id) : [];
     const cold = view.ring.filter((node) => node in shares.nodes || targets.includes(node));
-    const isDue = nowMs - this.#viewAtMs >= slowStartStepMsMax;
+    const isReturn = shares.shift === 1 && cold.every((node) => this.#returning.has(node));
+    const isDue = nowMs - this.#viewAtMs >= (isReturn ? returnStepMsMax : slowStartStepMsMax);
     if (!isDue && !cold.every((node) => this.#reported.has(node))) return null;
-    if (!this.#isBusy(view, nowMs)) return withShares(view, noSlowStart);
+    if (!this.isBusy(view, nowMs)) return withShares(view, noSlowStart);
     const others = view.ring.filter((node) => !cold.includes(node)).map((node) => this.#busy.get(node) ?? 0);
     // Users also gain from a move if their present nodes are busier than the new one.
     const limit = Math.max(keepsUpBelow, others.reduce((sum, busy) => sum + busy, 0) / Math.max(1, others.length));
     const keepsUp = (node: string): boolean => isDue || (this.#busy.get(node as NodeId) ?? 0) <= limit;
     if (!cold.every(keepsUp)) return null;
-    const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share = 1]) => [node, 2 * share]));
+    const nodes = Object.fromEntries(
+      Object.entries(shares.nodes).map(([node, share = 1]) => [node, (share < slowStartShare ? 4 : 2) * share]),
+    );
     return withShares(view, { nodes, shift: Math.min(1, 2 * shares.shift) });
   }
 
@@ -102,7 +120,7 @@ export class SlowStart {
     return this.#requests * Math.exp((this.#requestsAtMs - nowMs) / rateWindowMs);
   }
 
-  #isBusy({ ring }: View, nowMs: number): boolean {
+  isBusy({ ring }: View, nowMs: number): boolean {
     return (1_000 * this.#recentRequests(nowMs)) / rateWindowMs >= busyPerSecond * ring.length;
   }
 }

@@ -19,6 +19,8 @@ const concurrentStartsMax = Math.max(1, Math.floor(availableProcessors() / 2));
 const startStepMs = 2_000;
 /** Where children cannot be seen, a first start that takes this long gets a hint. */
 const slowStartMs = 10_000;
+/** The most by which a worker that returns to a busy cluster may prolong its start. */
+const yieldMsMax = 15_000;
 /** Different hints that are shown. */
 const warningsMax = 100;
 
@@ -176,6 +178,7 @@ export class Workers {
     worker.startOutput.release();
     worker.slot.restarts.everReady = true;
     worker.slot.reason = null;
+    worker.slot.diedUnderLoad = false;
     worker.slot.expectsNewCode = false;
   }
 
@@ -196,7 +199,9 @@ export class Workers {
       if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = performance.now();
       // The app may read its number as soon as it runs.
       this.sendInstanceNumbers();
-      this.#environment.control.send(worker.running.entry, { kind: 'run' });
+      const mayYield = worker.slot.diedUnderLoad && this.all.some(({ readyAt }) => readyAt !== null);
+      const yieldMs = mayYield ? Math.min(yieldMsMax, this.#environment.options.readyTimeoutMs / 4) : 0;
+      this.#environment.control.send(worker.running.entry, { kind: 'run', yieldMs });
     }
     this.#startQueued();
   }

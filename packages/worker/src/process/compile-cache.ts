@@ -1,6 +1,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import module from 'node:module';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 
 /** Node removes no entry, and each release folder adds one for each of its modules. Above this number the cache begins anew. */
 const cacheEntriesMax = 10_000;
@@ -29,6 +30,20 @@ export function enableCompileCache(folder: string | undefined): void {
     if (names.length > cacheEntriesMax) for (const name of names) rmSync(join(entries, name), { force: true });
   } catch {
     // A cache that cannot be used only makes the start slower.
+  }
+}
+
+/** Node comes with compiled code for its own modules, which V8 refuses once a flag has changed. So those that requests use are loaded before. */
+export const loadBuiltins = (): Promise<unknown> =>
+  Promise.all([import('node:http'), import('node:crypto'), import('node:zlib'), import('node:async_hooks')]);
+
+/** V8 compiles a function at its first call, which would make the first users wait. The functions that `load` loads are compiled at once. */
+export async function compileEagerly<Loaded>(load: () => Promise<Loaded>): Promise<Loaded> {
+  setFlagsFromString('--no-lazy');
+  try {
+    return await load();
+  } finally {
+    setFlagsFromString('--lazy');
   }
 }
 
