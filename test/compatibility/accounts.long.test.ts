@@ -8,7 +8,7 @@ import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 
-const app = fileURLToPath(new URL('../fixtures/stored-accounts-app.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/sessions/stored-accounts.cjs', import.meta.url));
 /** Older versions of Node have no `node:sqlite`, so they run the other cases. */
 const ifSqlite = <Case>(one: Case): Case[] => (Number.parseInt(process.versions.node, 10) >= 24 ? [one] : []);
 

@@ -8,7 +8,7 @@ import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/booting-app.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/starting/booting.cjs', import.meta.url));
 
 const boot = (folder: string): void => writeFileSync(join(folder, 'booted'), '');
 const count = (cluster: SpawnedCluster, text: string): number => cluster.output().split(text).length - 1;

@@ -108,8 +108,9 @@ export async function planService(call: Invocation, installed: InstalledService 
     stopSeconds: saveSeconds + Math.ceil((stopMs + settings.killTimeout) / 1_000),
     defaults: [
       ...(settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : []),
-      // Only a time that is given applies to the last node too, and nobody watches a service.
-      ...(origins.hangKill === 'default' ? [`LIMPET_HANG_TIMEOUT=${settings.hangKill / 1_000}s`] : []),
+      // Only a time that is given applies to the last node too, and nobody watches a service. The option's older name lets a
+      // drop-in override it under either name.
+      ...(origins.hangKill === 'default' ? [`LIMPET_HANG_KILL=${settings.hangKill / 1_000}s`] : []),
     ],
   };
   return { plan, settings, named, namesApp: former === undefined };

@@ -11,7 +11,7 @@ const shop: ServicePlan = {
   start: { words: ['app.mjs'], flags: {}, rest: [] },
   addresses: ['127.0.0.1:8080'],
   stopSeconds: 152,
-  defaults: ['LIMPET_STOP_TIMEOUT=60s', 'LIMPET_HANG_TIMEOUT=30s'],
+  defaults: ['LIMPET_STOP_TIMEOUT=60s', 'LIMPET_HANG_KILL=30s'],
 };
 
 describe('the files of a service', () => {

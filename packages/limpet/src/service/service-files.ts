@@ -61,7 +61,7 @@ export function formatServiceUnit(plan: ServicePlan): string {
   const defaults =
     plan.defaults.length === 0
       ? ''
-      : `# If you set one of these options in the configuration file, run limpet service install again.\nEnvironment=${plan.defaults.join(' ')}\n`;
+      : `# If you set --stop-timeout or --hang-timeout (LIMPET_HANG_KILL) in the configuration file, run limpet service install again.\nEnvironment=${plan.defaults.join(' ')}\n`;
   return `${header(name)}
 [Unit]
 Description=${name}, on Limpet
