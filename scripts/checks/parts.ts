@@ -43,7 +43,12 @@ export const ciParts: Readonly<Record<string, Part>> = {
     command: 'bash scripts/checks/readme.sh',
   },
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
-  'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
+  'worker-24': {
+    about: "kills on Node 24, and the worker's units, which hook into Node",
+    command: `${vitest} --project unit --project isolated --project cluster packages/worker/ test/failover/`,
+    isVitest: true,
+    node: 24,
+  },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', isBackground: true },
   more: project('more --project http', 'kills, stops, deploys, unchanged apps, Redis and hostile HTTP', [
     'redis-server',
@@ -101,6 +106,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     ),
     probe: 'scripts/checks/test-host.sh probe',
   },
+  'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
   'node-22': onNode(22),
   'node-24': onNode(24),
   'node-26': onNode(26, 'test/http apps signals websocket streaming.test test/traffic/tls unsupervised'),
