@@ -16,13 +16,13 @@ const [requests, connections] = [1_000, Math.min(32, users)];
 /** For each step: the processes that take it, a piece of the bundle, and what replaces that piece. `$off` is true while the step is off. */
 const steps = {
   'resetting the shared socket': ['workers', 'shared.end(req, head.client);', 'if (!$off) $&'],
-  'checking that the response is whole': ['workers', 'if (gate.missingBytes > 0) endShort(', 'if ($off); else $&'],
+  'checking that the response is whole': ['workers', 'if (gate.missingBytes > 0)', 'if (!$off && gate.missingBytes > 0)'],
   'entering the async context again': ['workers', 'exchanges.runStores(', 'if ($off) this.#callApp(); else $&'],
   'holding the response in the gate': ['workers', 'else if (gated.participant === null ||', '$& $off ||'],
   'recording the use of a session that was only read': [
     'workers',
-    'if (request !== null && this.#recordUse(request, sid, session)) {',
-    'if ($off || request !== null && this.#recordUse(request, sid, session)) {',
+    'request !== null && this.#recordUse(',
+    '$off || $&',
   ],
   "reading the other workers' logs": [
     'workers',
@@ -31,8 +31,8 @@ const steps = {
   ],
   'shortcut: a read does not take the way of a write': [
     'workers',
-    '#recordUse(request, sid, session) {',
-    '$& if ($off) return false;',
+    'this.#recordUse(',
+    '!$off && $&',
   ],
   'shortcut: the responses to reads leave together': [
     'workers',
