@@ -98,7 +98,7 @@ test("uses the app's installation, and says when its version differs", () => {
   expect(() => chooseInstallation(app, own)).toThrow(own.folder);
 });
 
-test("uses the command's own preload for a traced copy, and for an earlier contract of this version or 0.1.0", () => {
+test("uses the command's own preload for a traced copy, and for an earlier contract of this version or a released one", () => {
   const app = write('app.mjs');
   const own = { ...ownInstallation(), contract: 3 };
   const exports = { './preload': { default: './preload.js' }, './package.json': './package.json' };
@@ -107,7 +107,7 @@ test("uses the command's own preload for a traced copy, and for an earlier contr
     return chooseInstallation(app, own);
   };
   expect(choose(own.version, 3)).toEqual({ preload: null, notice: null });
-  expect(choose('0.1.0', 3)).toEqual({ preload: null, notice: null });
+  for (const released of ['0.1.0', '0.2.0']) expect(choose(released, 3)).toEqual({ preload: null, notice: null });
   expect(() => choose('0.0.9', 3)).toThrow('(version 0.0.9)');
   write('node_modules/limpet/preload.js');
   expect(choose(own.version, 2)).toEqual({ preload: null, notice: null });
