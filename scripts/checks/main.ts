@@ -77,7 +77,7 @@ function chooseParts(words: readonly string[]): readonly (readonly [string, Part
       : Object.entries(parts).filter(([name]) => names.includes(name));
   for (const [name, { about, needs = [] }] of Object.entries(parts))
     console.log(
-      `${name.padEnd(12)}${name in ciParts ? 'in CI: ' : ''}${about}${needs.length > 0 ? ` [${needs.join(', ')}]` : ''}`,
+      `${name.padEnd(14)}${name in ciParts ? 'in CI: ' : ''}${about}${needs.length > 0 ? ` [${needs.join(', ')}]` : ''}`,
     );
   if (unknown.join() === '--list') process.exit(0);
   console.error(`\nthere is no part ${unknown.join(', ')}; choose among those above`);
@@ -102,7 +102,7 @@ console.log(`\n=== sum, after ${Math.round(process.uptime())} s`);
 for (const { name, seconds, passed, failures, skipped } of results) {
   const outcome =
     skipped === undefined ? `${failures.length > 0 ? 'FAILED' : 'ok'} (${passed})` : `SKIPPED: ${skipped}`;
-  console.log(`${name.padEnd(12)}${seconds.toFixed(0).padStart(5)} s  ${outcome}`);
+  console.log(`${name.padEnd(14)}${seconds.toFixed(0).padStart(5)} s  ${outcome}`);
   for (const failure of failures) console.log(`  failed: ${failure}`);
 }
 const failures = results.flatMap((result) => result.failures).length;
