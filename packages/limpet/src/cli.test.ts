@@ -171,17 +171,49 @@ test('prints valid settings with their origin, and exits 0', () => {
   expect(found.app).toMatch(/app\.mjs$/);
   expect([found.settings.port, found.origins.port, found.origins.nodes]).toEqual([81, 'flag', 'default']);
   expect(found.pools).toEqual([]);
-  expect(limpet('check').stdout).toMatch(/^port +8080 +default$/m);
+});
+
+const rowsOf = (stdout: string): string[][] =>
+  stdout
+    .trimEnd()
+    .split('\n')
+    .map((line) => line.split(/ {2,}/));
+
+test('prints only the settings that were made and counts the others, unless all are requested', () => {
+  const hint = 'options have their default: limpet check --all prints them';
+  expect(limpet('check').stdout).toBe(`all ${optionNames.length} ${hint}\n`);
+  const flags = ['--port', '8080', '--stickiness', 'route,ip', '--preset', 'production'];
+  expect(rowsOf(limpet('check', ...flags).stdout)).toEqual([
+    ['setting', 'value', 'from'],
+    ['balancers', '2', 'preset production'],
+    ['port', '8080', 'flag'],
+    ['log', 'json', 'preset production'],
+    ['accessLog', 'json', 'preset production'],
+    ['stickiness', 'route,ip', 'flag'],
+    ['preset', 'production', 'flag'],
+    [`${optionNames.length - 6} other ${hint}`],
+  ]);
+  expect(rowsOf(limpet('check', ...flags, '--all').stdout)).toEqual(
+    expect.arrayContaining([
+      ['port', '8080', 'flag'],
+      ['nodes', '4', 'default'],
+      ['hangTimeout', '30s', 'default'],
+    ]),
+  );
+});
+
+test('gives --run-dir and --config one line each in -h, and explains them in --help all', () => {
+  expect(limpet('stop', '-h').stdout).toMatch(/^ {2}--run-dir .*\n {2}--config .*\n {2}-h, /m);
+  expect(limpet('stop', '--help', 'all').stdout).toContain('[LIMPET_RUN_DIR]');
 });
 
 test('prints every value of the pools in a YAML file with its origin', () => {
   const file = join(folder, 'pools.yaml');
   const shop = '{ preset: tomcat, upstream: { n1: http://a, n2: { url: http://b, weight: 2 } } }';
   writeFileSync(file, `slowStart: 30s\npools:\n  shop: ${shop}\n`);
-  const { status, stdout } = limpet('check', '--config', file);
+  const { status, stdout } = limpet('check', '--config', file, '--all');
   expect(status).toBe(0);
-  const rows = stdout.split('\n').map((line) => line.split(/ {2,}/));
-  expect(rows).toEqual(
+  expect(rowsOf(stdout)).toEqual(
     expect.arrayContaining([
       ['pools.shop.upstream.n1.url', 'http://a:80', 'file'],
       ['pools.shop.upstream.n1.weight', '1', 'default'],

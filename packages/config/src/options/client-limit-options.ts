@@ -10,7 +10,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: size(kib, headBytesCeiling),
     byDefault: '64k',
     means: 'Maximum size of the request line and headers. A larger request gets 431.',
-    effect: 'A higher limit allows more cookies and more memory for each connection.',
+    effect: 'A higher limit allows more cookies, and lets each connection use more memory.',
   },
   headerLines: {
     // Node 20 silently drops header lines after the first 1,023.
@@ -28,14 +28,14 @@ export const clientLimitOptions = allTaking('now', {
   targetBytes: {
     reader: size(64, headBytesCeiling),
     byDefault: '16k',
-    means: 'Maximum size of path and query. A request with a longer target gets 414.',
-    effect: 'The target also counts towards --head-bytes.',
+    means: "Maximum size of a request's path and query. A request with more gets 414.",
+    effect: 'The path and the query also count towards --head-bytes.',
   },
   bodyBytes: {
     reader: sizeOrAny(1, 1024 * kib * kib * kib),
     byDefault: '0',
     means:
-      'Maximum size of a request body. A larger one gets 413. 0 allows any size; bodies are streamed with backpressure.',
+      'Maximum size of a request body. A request with a larger body gets 413. With 0, Limpet allows any size, and passes the body on as fast as the app reads it.',
     effect: 'With a limit here, the app need not limit uploads itself.',
   },
   chunkExtensionBytes: {
@@ -57,7 +57,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: duration(100, hour),
     byDefault: '10s',
     means:
-      'Time limit for receiving a request head, from its first byte or from the start of a new connection. A slower request gets 408.',
+      'Time that a client has to send the request line and the headers. The time begins with the first byte of the request, or when a new connection opens. A slower request gets 408.',
     effect: 'A longer time allows slower networks, and makes it cheaper for attackers to hold connections.',
   },
   requestTime: {
@@ -77,7 +77,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: duration(100, hour),
     byDefault: '5m',
     means:
-      'How long a body may pause or stay below --body-rate. It is at most 5s while requests wait for a connection to a node.',
+      'How long a request body may pause or stay below --body-rate. While other requests wait for a connection to a node, Limpet allows at most 5s.',
     effect: "Raise it for uploads that pause. Node's own server allows 5m.",
   },
   writeStall: {
@@ -85,7 +85,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: durationOrNever(100, 24 * hour),
     byDefault: '0',
     means:
-      'A client that reads none of its pending response data for this long is disconnected. With 0 it has an hour, and 30s while connections or memory are short.',
+      'Limpet disconnects a client that reads nothing of a pending response for this long. With 0, the client has an hour, or 30s while the balancer is short of connections or memory.',
     effect: 'A longer time tolerates network outages, and holds more memory for clients that do not read.',
   },
   addressConnections: {
@@ -113,7 +113,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: whole(1, 100_000),
     byDefault: '32',
     means:
-      'Maximum concurrent requests of one session at each balancer. Further ones wait up to --deadline, then get 429. Requests that run for more than two seconds (event streams, long polls) do not count, up to eight times this number.',
+      'Maximum number of concurrent requests of one session at each balancer. Further requests wait up to --deadline, and then get 429. A request that runs for more than two seconds, such as an event stream, no longer counts. A session may have eight times as many of those long requests.',
     effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   answerTime: {
@@ -123,7 +123,7 @@ export const clientLimitOptions = allTaking('now', {
     means:
       'Time that the app has to begin its response once it has the request. After it the client gets 504. 0 means no limit.',
     effect:
-      'A longer time allows slow reports and exports, and keeps hung requests open longer. Pools have --upstream-timeout.',
+      'A longer time allows slow reports and exports, and keeps hung requests open longer. For upstreams, use --upstream-timeout.',
   },
   answerHeadBytes: {
     alias: 'maxResponseHeaderBytes',

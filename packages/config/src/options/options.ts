@@ -39,15 +39,15 @@ const table = {
     reader: wholeOrAuto(1, 256),
     byDefault: '4',
     takes: 'scale',
-    means: 'Worker processes that run the app.',
+    means: 'Number of worker processes that run the app.',
     effect:
-      'More nodes use more memory, and a crash affects fewer users. With 1, requests wait for the restart after a crash.',
+      'More nodes use more memory, and a crash affects fewer users. With one node, requests wait after a crash until Limpet has restarted it.',
   },
   balancers: {
     reader: whole(1, 32),
     byDefault: '1',
     takes: 'takeover',
-    means: 'Balancer processes that share the port.',
+    means: 'Number of balancer processes that share the port.',
     effect:
       'More balancers serve more requests per second if cores are free, and a crash of one closes fewer connections.',
   },
@@ -70,14 +70,15 @@ const table = {
     byDefault: '9090',
     takes: 'takeover',
     means: 'Port of the dashboard and the admin API; 0 takes a free one.',
-    effect: 'A second cluster on the machine needs a different one.',
+    effect: 'A second cluster on the same machine needs another admin port.',
   },
   adminHost: {
     reader: host,
     byDefault: '127.0.0.1',
     takes: 'takeover',
     means: 'Address that the admin port is opened on.',
-    effect: 'Anything but loopback shows the state of the cluster to the network, and needs --admin-plain.',
+    effect:
+      'Any address other than loopback shows the state of the cluster to the network, so Limpet accepts it only with --admin-plain.',
   },
   adminPlain: {
     reader: toggle,
@@ -91,9 +92,9 @@ const table = {
     byDefault: 'buddy',
     takes: 'stop',
     means:
-      "Where sessions are stored: buddy (in a log that outlives the workers), memory (lost with their node), sealed (in the user's cookie, up to 3,900 characters), or an external store such as redis://10.0.0.7:6379.",
+      "Where sessions are stored: buddy (in the session log, which outlives the workers), memory (lost with their node), sealed (in the user's cookie, up to 3,900 characters), or an external store such as redis://10.0.0.7:6379.",
     effect:
-      'An external store outlives the machine and costs a round trip for each change. Put a URL with a password in LIMPET_STORE, because all users of the machine can read arguments.',
+      "An external store outlives the machine, and costs a round trip for each change. If the URL has a password, put it in LIMPET_STORE, because all users of the machine can read a command's arguments.",
   },
   storeTrouble: {
     alias: 'storeFailureMode',
@@ -101,9 +102,9 @@ const table = {
     byDefault: 'fail',
     takes: 'restart',
     means:
-      "Whether requests with a session fail (503) or are served from their node's memory while the external store is unavailable.",
+      'What happens to requests with a session while the external store is unavailable. With fail, they get 503. With serve-from-memory, each node serves the sessions that it has in memory.',
     effect:
-      'With serve-from-memory, changes are written when the store is back, and are lost if their node dies first.',
+      'A node that serves from memory writes its changes when the store is back. If the node dies before that, those changes are lost.',
   },
   allMachines: {
     reader: toggle,
@@ -117,17 +118,19 @@ const table = {
     reader: whole(1, 3),
     byDefault: '2',
     takes: 'stop',
-    means: 'Nodes assigned to each session with store buddy: its primary and its buddies.',
+    means:
+      "Number of nodes that are assigned to each session with --store buddy: one primary, and the rest as buddies. Despite the option's name, a buddy has no copy: it reads the session from the session log when the primary dies.",
     effect:
-      'With 1, sessions end when their node dies. With 2 or 3 they survive any number of crashes, at the same cost.',
+      'With 1, a session has no buddy and ends when its node dies. With 2 or 3, sessions survive any number of crashes, and 3 costs no more than 2.',
   },
   cookie: {
     field: 'cookieName' as const,
     reader: cookieName,
     byDefault: 'JSESSIONID',
     takes: 'stop',
-    means: 'Name of the session cookie. Adopted sessions keep the name that the app has given.',
-    effect: 'A new name makes every client start without a session.',
+    means:
+      "Name of Limpet's session cookie. An app that uses express-session or @fastify/session keeps its own cookie name.",
+    effect: 'If you change the name, every client starts without a session.',
   },
   hostCookie: {
     reader: toggle,
@@ -135,7 +138,8 @@ const table = {
     takes: null,
     means:
       'Adds the prefix __Host- to the session cookie, so browsers accept it only from this host, over TLS, for all paths.',
-    effect: 'Sibling hosts and plain HTTP connections then cannot plant a session. Switching it signs all users out.',
+    effect:
+      'Other subdomains and plain HTTP connections then cannot plant a session cookie. If you turn this option on or off, all users are signed out.',
   },
   sessionHeader: {
     field: 'headerName' as const,
@@ -150,16 +154,16 @@ const table = {
     reader: headerName,
     byDefault: null,
     takes: 'now',
-    means: 'Request header whose value names the version of the app that a new user sees, while there are several.',
+    means: 'Request header that chooses the version of the app for a new user, while several versions run.',
     effect:
-      'It takes precedence over --version-cookie and the shares. Any client can send it; users with a session keep their version.',
+      "The header takes precedence over --version-cookie and over each version's share of new users. Any client can send it. Users who have a session keep their version.",
   },
   versionCookie: {
     reader: cookieName,
     byDefault: null,
     takes: 'now',
-    means: 'Cookie whose value names the version of the app that a new user sees, while there are several.',
-    effect: 'It takes precedence over the shares.',
+    means: 'Cookie that chooses the version of the app for a new user, while several versions run.',
+    effect: "The cookie takes precedence over each version's share of new users.",
   },
   rebalance: {
     reader: onOff,
@@ -172,7 +176,8 @@ const table = {
     reader: path('<file>'),
     byDefault: null,
     takes: null,
-    means: 'File of session keys, mode 0600, one per line: the first signs, all verify.',
+    means:
+      'File of secret keys for sessions, one key per line, with mode 0600. Limpet signs with the first key, and accepts signatures of all keys.',
     effect: 'By default Limpet generates keys at the first start and keeps them in the run directory.',
   },
   ...sessionStoreOptions,
@@ -182,7 +187,7 @@ const table = {
     byDefault: '',
     takes: null,
     means:
-      'TLS certificate followed by its chain, PEM; may be repeated, and each client gets the one for the host name it requests.',
+      'PEM file with a TLS certificate, followed by its chain; may be repeated. Each client gets the certificate for the host name that it requests.',
     effect:
       'The port then serves HTTPS and session cookies are Secure. Limpet reloads the files when they are replaced.',
   },
@@ -190,8 +195,9 @@ const table = {
     reader: paths,
     byDefault: '',
     takes: null,
-    means: 'Private key of each --tls-cert, PEM, without a passphrase, in the same order.',
-    effect: 'It is read by the balancers; keep it readable for their user only.',
+    means:
+      'PEM file with the private key of a --tls-cert, without a passphrase. Give the keys in the same order as the certificates.',
+    effect: 'The balancers read this file. Let only the user who runs Limpet read it.',
   },
   tlsCiphers: {
     reader: ciphers,
@@ -213,7 +219,7 @@ const table = {
     byDefault: null,
     takes: 'stop',
     means:
-      'Port that redirects plain HTTP (308) to the same host and path over TLS; needs --tls-cert. 0 takes a free one.',
+      'Port on which Limpet redirects plain HTTP to the same address with https, by status 308; needs --tls-cert. 0 takes a free port.',
     effect: 'Browsers use port 80 for an address typed without https. Ports below 1024 need privileges.',
   },
   lane: {
@@ -221,8 +227,9 @@ const table = {
     byDefault: 'auto',
     takes: 'now',
     means:
-      "HTTP parser of the balancers. fast and auto use Limpet's own for ordinary requests; careful uses Node's parser and undici for all.",
-    effect: 'careful costs more processor time. Use it to work around a bug in the fast lane.',
+      "Chooses the balancers' HTTP parser. With auto or fast, Limpet's own parser (the fast lane) reads ordinary requests, and Node's parser (the careful lane) reads the others. With careful, Node's parser reads all requests.",
+    effect:
+      "Use careful to work around a bug in Limpet's parser. It costs more processor time, and the balancer can then no longer retry a POST on the grounds that a dead worker had not read it.",
   },
   trustProxy: {
     reader: networks,
@@ -235,22 +242,24 @@ const table = {
     reader: onOff,
     byDefault: 'off',
     takes: 'now',
-    means: 'Connections from --trust-proxy begin with a header of the PROXY protocol, version 1 or 2.',
-    effect: 'A connection from those proxies is closed if it lacks the header. Other clients are served without it.',
+    means:
+      'With on, Limpet expects a header of the PROXY protocol, version 1 or 2, on each connection from an address in --trust-proxy.',
+    effect: 'Limpet closes such a connection if it lacks the header. Other clients need no header.',
   },
   healthPath: {
     reader: text('<path>', 'a path such as /healthz, without a query', /^\/[0-9A-Za-z._~!$&'()*+;=:@%/-]{0,255}$/),
     byDefault: null,
     takes: 'now',
     means:
-      'Health check path for load balancers in front of Limpet. It returns 200 while requests are served, else 503.',
+      'Path that a load balancer in front of Limpet can check. Limpet responds with 200 while it serves requests, and otherwise with 503.',
     effect: 'The app never sees requests for this path.',
   },
   errorPages: {
     reader: path('<folder>'),
     byDefault: null,
     takes: 'now',
-    means: "Folder with the site's own error pages: 502.html, 503.html and so on, or 5xx.html for all of a class.",
+    means:
+      "Folder with the site's own error pages, such as 502.html and 503.html. 5xx.html stands for every status from 500 to 599.",
     effect:
       "Browsers get them in place of Limpet's pages. Programs still get JSON, and the app's own errors pass unchanged.",
   },
@@ -261,7 +270,7 @@ const table = {
     means:
       "How long a connection of a client may be idle before it is closed. Unless you set it, the app's server.keepAliveTimeout applies if that is longer.",
     effect:
-      'A longer time keeps more connections open. It must exceed the idle timeout of any balancer in front (often 60s).',
+      'A longer time keeps more connections open. If a load balancer stands in front of Limpet, choose more than its idle timeout, which is often 60s.',
   },
   ...clientLimitOptions,
   deadline: {
@@ -269,15 +278,17 @@ const table = {
     byDefault: '10s',
     takes: 'stop',
     means:
-      'Longest time that Limpet makes a request wait while a node is replaced. Unless you set it, requests also wait for the app to start while no node is ready.',
+      'Longest time that Limpet makes a request wait while it replaces a node. If you do not set this option and no node is ready, a request also waits for the app to start.',
     effect: 'With a longer time, fewer requests fail in an outage, but they fail later. Keep it above 5s.',
   },
   adoptSessions: {
     reader: onOff,
     byDefault: 'on',
     takes: null,
-    means: 'Limpet keeps the sessions that express-session and @fastify/session would keep in the memory of a worker.',
-    effect: 'With off, they end with their worker. A store that the app has chosen, such as Redis, is never touched.',
+    means:
+      'With on, Limpet adopts the sessions that express-session and @fastify/session would keep in the memory of a worker, so that they survive its death.',
+    effect:
+      'With off, those sessions end with their worker. Limpet never touches a store that the app has chosen, such as Redis.',
   },
   idle: {
     reader: duration(second, year),
@@ -285,7 +296,7 @@ const table = {
     takes: 'stop',
     means: 'A session ends after this long without a request.',
     effect:
-      'A longer time signs fewer users out and uses more memory. The default is lowered to --absolute if that is below 30m. For adopted sessions the default is 14 days.',
+      'A longer time signs fewer users out and uses more memory. If you set only --absolute, and to less than 30m, this option gets the same value. For sessions that Limpet adopts from express-session or @fastify/session, the default is 14 days.',
   },
   absolute: {
     reader: duration(second, year),
@@ -293,7 +304,7 @@ const table = {
     takes: 'stop',
     means: 'A session ends this long after it began, even if it is in use.',
     effect:
-      'It limits how long a stolen cookie works. The default is raised to --idle if that is above 12h. Adopted sessions have no such limit by default.',
+      'This limits how long a stolen cookie works. If you set only --idle, and to more than 12h, this option gets the same value. Sessions that Limpet adopts from express-session or @fastify/session have no such limit by default.',
   },
   keyLife: {
     alias: 'idempotencyTtl',
@@ -301,7 +312,7 @@ const table = {
     byDefault: '24h',
     takes: 'stop',
     means:
-      'How long a session stores the response to a request with an Idempotency-Key; at most until the session ends.',
+      'How long a session keeps the response to a request that has an Idempotency-Key. The response is deleted earlier if the session ends.',
     effect: 'Within this time a retry gets the stored response and does not run again. A longer time uses more memory.',
   },
   ...sessionLimitOptions,
@@ -310,23 +321,24 @@ const table = {
     byDefault: '',
     takes: 'restart',
     means:
-      'Routes whose requests may be run again when their node dies, like GET: "POST /cart/*" (* is one segment of the path, /** at the end is any rest); may be repeated.',
+      'Routes whose requests Limpet may run again when their node dies, as it does with a GET; may be repeated. In a route such as "POST /cart/*", * stands for one segment of the path, and /** at the end stands for any rest.',
     effect:
-      'Clients get fewer 502 responses with an unknown outcome, but effects outside the session may happen twice.',
+      'Clients get fewer 502 responses. But whatever such a request does outside the session, such as sending a mail, may happen twice.',
   },
   readyTimeout: {
     reader: duration(100, hour),
     byDefault: '60s',
     takes: 'now',
-    means: 'Time the app may take from its start to listening.',
-    effect: 'With a longer time, a start that hangs is detected later.',
+    means: 'Time that the app has to become ready after Limpet has started it.',
+    effect: 'With a longer time, Limpet notices later that the app hangs while it starts.',
   },
   drainTime: {
     field: 'drainMs' as const,
     reader: duration(0, hour),
     byDefault: '30s',
     takes: 'now',
-    means: 'Time that a draining node has to finish its requests. Its WebSockets are closed evenly over this time.',
+    means:
+      'Time that a node has to finish its requests when Limpet drains it, as in a restart or a deploy. Limpet closes its WebSockets one by one over this time.',
     effect: 'A longer time spreads out reconnects and lets slow requests finish, but slows a rolling restart.',
   },
   ...lifecycleOptions,
@@ -336,9 +348,9 @@ const table = {
     byDefault: '30s',
     takes: 'takeover',
     means:
-      'A node or balancer whose event loop is blocked for this long is replaced. The buddies take over the sessions of a node.',
+      "Limpet kills and replaces a worker or balancer whose event loop is blocked for this long. The worker's sessions go to their buddies.",
     effect:
-      'Users of a hung node wait this long. No node is killed with 0, or while a debugger is open. The only node is killed only if you set this option, because its memory may be all that the app has.',
+      "The users of a hung node wait this long. With 0, or while a debugger is open, Limpet kills no node. If there is only one node, Limpet kills it only if you have set this option, because the app may have data that is nowhere but in that node's memory.",
   },
   orphanTimeout: {
     field: 'orphanMs' as const,
@@ -352,15 +364,17 @@ const table = {
     reader: words,
     byDefault: '',
     takes: 'restart',
-    means: 'Arguments for node itself, before the app file.',
-    effect: '"--max-old-space-size=512" for instance limits the memory of each worker.',
+    means: 'Arguments for the node command itself, which stand before the app file.',
+    effect: 'For example, "--max-old-space-size=512" limits the heap of each worker.',
   },
   envFile: {
     reader: paths,
     byDefault: '',
     takes: null,
-    means: 'File of environment variables for the app, as for node; may be repeated, later ones win.',
-    effect: 'A variable that is already set is never replaced. A reload, a restart and a deploy read the file again.',
+    means:
+      "File of environment variables for the app; may be repeated. It has the format of node's --env-file, and a later file overrides an earlier one.",
+    effect:
+      'A variable that is already set is never replaced. Limpet reads the file again when you reload, restart or deploy.',
   },
   ...logOptions,
   ...poolOptions,
@@ -377,22 +391,23 @@ const table = {
     byDefault: '',
     takes: null,
     means:
-      'Set of defaults for development, for production, or for the sessions of a kind of upstream; may be repeated.',
+      'Named set of defaults for development, for production, or for a kind of upstream such as Tomcat; may be repeated.',
     effect: 'limpet check shows the resulting settings.',
   },
   config: {
     reader: path('<file>'),
     byDefault: null,
     takes: null,
-    means: 'Configuration file, .yaml, .json or .mjs.',
+    means: 'Configuration file: YAML, JSON or .mjs.',
     effect: 'By default Limpet reads limpet.config.yaml, .json or .mjs in the working directory, if there is one.',
   },
   runDir: {
     reader: path('<folder>'),
     byDefault: '.limpet',
     takes: null,
-    means: 'Run directory: sockets, keys, output files. All commands find the cluster through it.',
-    effect: 'A second cluster on the machine needs a second one.',
+    means:
+      'Run directory of the cluster. It holds the sockets, the keys and the output files, and all commands find the cluster through it.',
+    effect: 'A second cluster on the same machine needs another run directory.',
   },
 } satisfies OptionTable;
 

@@ -8,7 +8,7 @@ export const lifecycleOptions = {
     byDefault: 'false',
     takes: 'now',
     means:
-      "Restarts the nodes one at a time when a code, JSON or .env file of the app's package changes, except in node_modules, the run directory and hidden paths. Sessions are kept. If a changed file has a syntax error, nothing is restarted. Unless you set --drain-time, running requests get 100 ms.",
+      "Restarts the nodes when a file of the app changes. They restart one at a time, and sessions are kept. Limpet watches the code, JSON and .env files of the app's package, except in node_modules, the run directory and hidden paths. If a changed file has a syntax error, nothing is restarted. Unless you set --drain-time, running requests get 100 ms.",
     effect: 'Use it in development. With one node, requests wait while it restarts.',
   },
   watchIgnore: {
@@ -24,7 +24,7 @@ export const lifecycleOptions = {
     takes: 'now',
     means:
       'Nodes that use more memory than this are drained and restarted one at a time. No request or session is lost.',
-    effect: 'If the app is above the limit from its start, Limpet logs that and leaves it running.',
+    effect: 'If the app needs more than this as soon as it has started, Limpet prints a warning and leaves it running.',
   },
   waitReady: {
     reader: toggle,
@@ -39,15 +39,16 @@ export const lifecycleOptions = {
     byDefault: null,
     takes: 'restart',
     means:
-      'A node counts as ready when it listens and responds to a GET of this path with a status from 200 to 399. The first start, restarts and deploys wait for that.',
+      'A node counts as ready when it listens and responds to a GET of this path with a status from 200 to 399. Limpet waits for that whenever it starts, restarts or deploys the app.',
     effect: 'Set it for an app that listens before it can serve, as Ghost does while it migrates its database.',
   },
   appPort: {
     reader: whole(1, 65_535),
     byDefault: null,
     takes: 'restart',
-    means: "The port on which the app's own code opens the site, if the app opens several servers.",
-    effect: 'By default the site is the server on PORT, or else the first on a fixed port.',
+    means: "The port that the app's code gives to listen() for the site, if the app opens several servers.",
+    effect:
+      'By default, Limpet takes the server that listens on PORT for the site, or else the first server that listens on a fixed port.',
   },
   startTogether: {
     reader: toggle,
@@ -63,14 +64,15 @@ export const lifecycleOptions = {
     takes: 'now',
     means:
       'Time for which limpet deploy keeps the old version. Open pages and their streams stay on it, and each user changes version at the next page load.',
-    effect: 'At least one node more runs for that long. With 0s, a deploy moves users at any request.',
+    effect:
+      'At least one additional node runs for that long. With 0s, a user may change version between any two requests.',
   },
   keepDeploy: {
     reader: toggle,
     byDefault: 'false',
     takes: null,
     means:
-      'A start serves the version that was deployed last in this run directory, instead of the file that it is given.',
+      'Makes limpet start run the version that you deployed last in this run directory, instead of the file that you name.',
     effect: 'Set it for a service, or a reboot undoes the last deploy.',
   },
   stopTimeout: {
@@ -88,8 +90,8 @@ export const lifecycleOptions = {
     byDefault: '2s',
     takes: 'now',
     means:
-      'Time that the app has to exit before it is killed. It counts from the signal that the app gets after its last request: SIGTERM, or SIGINT if it has more listeners for that.',
-    effect: 'A longer time lets the app close databases and queues, and may delay a stop of the cluster.',
+      'Time that the app has to exit before Limpet kills it. The time begins after the last request, when Limpet sends the app SIGTERM. If the app has more listeners for SIGINT, it gets SIGINT instead.',
+    effect: 'A longer time lets the app close databases and queues, but limpet stop may then take longer.',
   },
   inspect: {
     reader: toggle,
@@ -113,7 +115,7 @@ export const logOptions = {
     byDefault: null,
     takes: null,
     means:
-      "Format of the output. pretty is for people, and json wraps every line in an object. raw passes the app's lines unchanged; Limpet's own lines are then JSON, or readable on a terminal and in systemd's journal.",
+      "Format of the output. pretty is for people, and json wraps every line in an object. raw passes the app's lines on unchanged. With raw, Limpet prints its own lines as JSON, except on a terminal and in systemd's journal, where it prints plain text.",
     effect:
       "The default is pretty on a terminal and json elsewhere. Use raw if a collector reads the app's JSON lines.",
   },
@@ -121,8 +123,8 @@ export const logOptions = {
     reader: choice('debug', 'info', 'warn', 'error'),
     byDefault: 'info',
     takes: 'now',
-    means: "Lowest level of Limpet's own messages that is logged. The app's output is always logged.",
-    effect: 'debug adds a line for each retry. warn logs only problems.',
+    means: "Lowest level of Limpet's own messages that appears in the output. The app's lines always appear.",
+    effect: 'With debug, Limpet adds a line for each retry. With warn, it prints only problems.',
   },
   accessLog: {
     reader: choice('off', 'json', 'combined'),

@@ -18,16 +18,16 @@ export const sessionLimitOptions = allTaking('restart', {
     reader: size(1024, 8 * mib),
     byDefault: formatSize(sessionLimitsDefault.bytesMax),
     means:
-      "Maximum encoded size of a session's attributes. A change that exceeds it fails with an error, and the old values stay.",
+      "Maximum size of a session's attributes, as Limpet stores them. A change that exceeds it fails with an error, and the old values stay.",
     effect: 'Larger sessions need a larger session log and take longer to move.',
   },
   nodeSessions: {
     reader: whole(1, 100_000_000),
     byDefault: String(sessionLimitsDefault.nodeSessions),
     means:
-      'Maximum sessions of a node. At the limit, requests that would create a session get 503; all others are served.',
+      'Maximum number of sessions on one node. At the limit, a request that would create a session gets 503, and all other requests are served.',
     effect:
-      'More sessions need a larger session log and a larger index in every node. A takeover after a crash may exceed the limit.',
+      "More sessions need a larger session log and more memory in every node. A node may exceed the limit when it takes over a dead node's sessions.",
   },
   nodeSessionBytes: {
     field: 'nodeBytes' as const,
@@ -44,9 +44,9 @@ export const sessionStoreOptions = {
     byDefault: 'auto',
     takes: 'restart',
     means:
-      "What Limpet does with the sessions that connect-redis has in the Redis of --store. share keeps all sessions in its keys, move takes each into Limpet's format when it is used, and ignore leaves them alone.",
+      "What Limpet does with the sessions that connect-redis has stored in the Redis of --store. With share, Limpet keeps all sessions in connect-redis' keys. With move, it converts each session to its own format when the session is used. With ignore, it leaves them alone.",
     effect:
-      'While they are shared, machines with connect-redis see the same sessions. auto shares if Redis has sessions of connect-redis before it has any of Limpet, and otherwise moves.',
+      'With share, machines that still run connect-redis see the same sessions. auto means share if Limpet finds sessions of connect-redis before it has stored any of its own, and otherwise move.',
   },
 } satisfies OptionTable;
 
@@ -55,31 +55,33 @@ export const sessionLogOptions = {
     reader: onOff,
     byDefault: 'on',
     takes: 'takeover',
-    means: 'Sessions are saved to the run directory when the cluster is stopped, and loaded at the next start.',
+    means:
+      'With on, Limpet saves the sessions in the run directory when you stop the cluster, and loads them when you start it again.',
     effect:
-      'With off, a stop ends all sessions. The session log is still on disk with --session-log or --session-sync, or without enough shared memory.',
+      'With off, all sessions end when you stop the cluster. While the cluster runs, the session log is on disk even then if you set --session-log or --session-sync, or if shared memory is too small.',
   },
   sessionLog: {
     reader: path('<dir>'),
     byDefault: null,
     takes: 'stop',
-    means: 'Directory for the session log, with store buddy or memory. Limpet makes a private folder in it.',
+    means: 'Directory for the session log, with --store buddy or memory. Limpet makes a private folder in it.',
     effect: 'The default is shared memory (/dev/shm), or the run directory if /dev/shm has less than 256 MB free.',
   },
   sessionLogBytes: {
     reader: size(1024 ** 2, 1024 ** 4),
     byDefault: null,
     takes: 'restart',
-    means: 'Size limit of the session log of all nodes. New sessions are accepted until the live ones take 75 % of it.',
+    means:
+      'Size limit of the session log, for all nodes together. Limpet refuses new sessions once the existing ones take 75 % of the limit.',
     effect:
-      'The log never takes more than 90 % of the free room. In shared memory the default is a quarter of the memory of the machine or container.',
+      "The session log never takes more than 90 % of the free space. In shared memory, the default is a quarter of the machine's or container's memory.",
   },
   sessionSync: {
     reader: durationOrNever(10, 3_600_000),
     byDefault: '0',
     takes: 'stop',
     means:
-      'How often the session log is synced to disk, in the background. Without --session-log it is then in the run directory.',
-    effect: 'A power cut loses the changes of about one interval. With 0 the log is never synced.',
+      'How often Limpet syncs the session log to disk, in the background. If you set this option without --session-log, the session log is in the run directory.',
+    effect: 'A power cut then loses the changes of about one interval. With 0, Limpet never syncs the session log.',
   },
 } satisfies OptionTable;

@@ -14,16 +14,16 @@ export const poolOptions = allTaking(null, {
     reader: upstreams,
     byDefault: '',
     means:
-      'Name and URL of a server that Limpet did not start, used instead of an app; may be repeated. Each user stays with one upstream.',
+      'Name and URL of a server that Limpet does not start; may be repeated. Limpet sends requests to these servers instead of an app, and each user stays with one of them.',
     effect: '"n2=http://10.0.0.5:8080;weight=2" gets twice as many new users as others.',
   },
   stickiness: {
     reader: stickiness,
     byDefault: 'insert',
     means:
-      'Session affinity methods, in order of preference: route (the cookie names the upstream, as with Tomcat), learn (Limpet remembers the session id), insert (Limpet adds a cookie), hash, ip; or none. They also apply to the nodes of an app, for users without a Limpet session.',
+      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With route, the session cookie names the upstream, as Tomcat's does. With learn, Limpet remembers the session id. With insert, Limpet adds a cookie. hash and ip choose by a value of the request and by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session.",
     effect:
-      'With none, each request goes to the less busy of two. For an app, the default follows the session id that the app sets, or else a cookie that Limpet adds.',
+      'With none, Limpet picks two upstreams for each request and takes the less busy one. For an app, Limpet by default follows the session id that the app sets, or else adds a cookie.',
   },
   versions: {
     reader: versions,
@@ -56,21 +56,21 @@ export const poolOptions = allTaking(null, {
     means:
       'Time that an upstream has to begin its response, like proxy_read_timeout of nginx and timeout server of HAProxy.',
     effect:
-      'After it the client gets 504, or a GET goes to another upstream if that costs no session. Slow exports and long polling may need more.',
+      'After this time the client gets 504. Limpet sends a GET to another upstream instead, if the user loses no session by that. Slow exports and long polling may need more time.',
   },
   upstreamHost: {
     reader: { ...hostHeader, allowed: `preserve, upstream, or ${hostHeader.allowed}` },
     byDefault: 'preserve',
     means:
       "Host header for upstreams: the client's (preserve), the host in each upstream's URL (upstream), or a fixed one.",
-    effect: "X-Forwarded-Host always has the client's.",
+    effect: 'X-Forwarded-Host always has the host that the client asked for.',
   },
   upstreamPath: {
     reader: text('<path>', 'a path such as / or /app, without a query', /^\/[!"$->@-~]{0,1023}$/),
     byDefault: null,
     means:
-      "Path that replaces the pool's matched prefix, like the path in proxy_pass or ProxyPass. / strips the prefix.",
-    effect: 'Paths of redirects and cookies are mapped back; links in response bodies are not.',
+      "Path that replaces the prefix from the pool's paths, like the path in proxy_pass or ProxyPass. With /, Limpet removes the prefix.",
+    effect: 'Limpet changes the paths of redirects and cookies back. It does not change links in response bodies.',
   },
   proxyRedirect: {
     reader: onOff,

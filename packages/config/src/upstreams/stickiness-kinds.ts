@@ -99,7 +99,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         byDefault: 'lax',
         means: 'SameSite attribute of the cookie.',
         effect:
-          "With none it is also Partitioned, for frames of other sites; this needs TLS. Unless it is strict, it copies both attributes from the upstream's cookies.",
+          "With none, the cookie is also Partitioned, so that it works in frames of other sites; this needs TLS. Unless you choose strict, the cookie takes over SameSite=None and Partitioned from the upstream's cookies.",
       },
     },
     ({ cookie, life, sliding, secure, sameSite }) => ({

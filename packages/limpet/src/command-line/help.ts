@@ -1,6 +1,6 @@
 import { environmentOf, flagOf, namesOf, type OptionName, options } from '@limpet/config';
 import { wrap } from '../terminal/layout.ts';
-import type { Command } from './command.ts';
+import { type Command, clientOptions } from './command.ts';
 
 /** Help that goes to a pipe, such as a pager, fits the usual terminal. */
 const widthFor = (columns: number): number => (Number.isFinite(columns) ? Math.min(columns, 100) : 80);
@@ -38,18 +38,21 @@ export const screenLines = 45;
 
 /** A page that is longer than the screen is shortened, unless `all` is set. */
 export function formatCommandHelp(command: Command, { columns = 80, all = false } = {}): string {
-  const isShort = !all && formatPage(command, 80, false).split('\n').length > screenLines;
-  return formatPage(command, widthFor(columns), isShort);
+  const isShort = !all && formatPage(command, 80, 'usual').split('\n').length > screenLines;
+  if (isShort) return formatPage(command, widthFor(columns), 'short');
+  return formatPage(command, widthFor(columns), all ? 'all' : 'usual');
 }
 
-function formatPage(command: Command, width: number, isShort: boolean): string {
+function formatPage(command: Command, width: number, form: 'short' | 'usual' | 'all'): string {
+  const isShort = form === 'short';
+  // Nearly every command has --run-dir and --config, so only `--help all` explains them in full.
+  const entryOf = (name: OptionName): HelpEntry =>
+    form === 'usual' && clientOptions.includes(name) ? summarizeOption(name) : describeOption(name);
   const entries: readonly HelpEntry[] = [
     ...command.flags.map(
       ({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means],
     ),
-    ...(isShort
-      ? (command.commonOptions ?? command.options).map(summarizeOption)
-      : command.options.map(describeOption)),
+    ...(isShort ? (command.commonOptions ?? command.options).map(summarizeOption) : command.options.map(entryOf)),
     isShort ? ['--help all', 'Shows all options and examples in full.'] : ['-h, --help', 'Shows this text.'],
   ];
   return [

@@ -8,10 +8,19 @@ import {
   optionNames,
   planPools,
   poolOptionNames,
+  type ResolvedOptions,
   refuseProblems,
   type Settings,
 } from '@limpet/config';
-import { type Command, clientCommand, connect, jsonFlag, printResult, withAppOfFile } from '../command-line/command.ts';
+import {
+  type Command,
+  clientCommand,
+  connect,
+  flag,
+  jsonFlag,
+  printResult,
+  withAppOfFile,
+} from '../command-line/command.ts';
 import { formatReload } from '../output/format-events.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { chooseInstallation, ownInstallation } from '../start/installation.ts';
@@ -21,21 +30,21 @@ import { formatTable } from '../terminal/layout.ts';
 export const check: Command = {
   name: 'check',
   usage: 'check [file] [options]',
-  summary: 'validates the settings and prints them resolved',
+  summary: 'checks the settings, and prints those that you have set',
   about:
-    'Reads flags, environment, configuration file, certificates, keys and secrets as start would, reports every problem, and prints each setting with its origin. Starts nothing. If you name a file or command for the app, it is checked too.',
+    'Reads flags, environment, configuration file, certificates, keys and secrets as limpet start would, and reports every problem. Prints the settings that you have made, and where each comes from. Starts nothing. If you name a file or command for the app, it is checked too.',
   words: [0, Number.POSITIVE_INFINITY],
   wordName: 'a file',
   options: optionNames,
   commonOptions,
-  flags: [jsonFlag],
+  flags: [flag('--all', 'Also prints the options that have their default.'), jsonFlag],
   examples: [
     ['limpet check', 'the settings of this folder'],
-    ['limpet check app.mjs --nodes auto --json', 'the same for a start with these flags, as JSON'],
+    ['limpet check app.mjs --nodes auto --json', 'all settings that limpet start would use with these flags, as JSON'],
   ],
   async run(typed) {
     const resolved = await loadSettings(typed);
-    const { settings, origins, parts, file } = resolved;
+    const { settings, origins, file } = resolved;
     const call = withAppOfFile(typed, file);
     if (call.words[0] !== undefined)
       refuseProblems([...findAppProblems(settings), ...findUnusedFlags(settings, origins, true)]);
@@ -50,15 +59,60 @@ export const check: Command = {
     if (app !== null) call.screen.out(`app  ${app.file}`);
     if (file !== null) call.screen.out(`configuration file  ${file.path}`);
     if (notice !== null) call.screen.out(notice);
-    const all = [
-      ...parts.filter(({ path }) => path[1] === undefined || path[0] !== 'pools'),
-      ...poolParts(settings, parts),
-    ];
-    const rows = all.map(({ path, text, origin }) => [shownKeyOf(path.join('.')), text, origin ?? '']);
-    call.screen.lines(formatTable(['setting', 'value', 'from'], rows));
+    call.screen.lines(call.flags.has('--all') ? formatAll(resolved) : formatSet(resolved));
     return 0;
   },
 };
+
+function formatParts(parts: readonly NestedValue[]): readonly string[] {
+  const rows = parts.map(({ path, text, origin }) => [shownKeyOf(path.join('.')), text, origin ?? '']);
+  return formatTable(['setting', 'value', 'from'], rows);
+}
+
+const formatAll = ({ settings, parts }: ResolvedOptions): readonly string[] =>
+  formatParts([
+    ...parts.filter(({ path }) => path[1] === undefined || path[0] !== 'pools'),
+    ...poolParts(settings, parts),
+  ]);
+
+/** What a flag, a variable, the file or a preset has set, and how many options have their default. */
+function formatSet({ parts, origins }: ResolvedOptions): readonly string[] {
+  const set = parts
+    .flatMap((part) => [...listMethods(part, parts, origins), part])
+    .filter(({ origin }) => origin !== 'default');
+  const defaults = optionNames.filter((name) => origins[name] === 'default').length;
+  const which = defaults === optionNames.length ? `all ${defaults}` : `${defaults} other`;
+  return [
+    ...(set.length === 0 ? [] : formatParts(set)),
+    `${which} options have their default: limpet check --all prints them`,
+  ];
+}
+
+/** The path of the `stickiness` that the part is a key of, or null. */
+function findStickiness({ path }: NestedValue): readonly string[] | null {
+  const at = path[0] === 'pools' ? 2 : 0;
+  return path[at] === 'stickiness' && path.length > at + 1 ? path.slice(0, at + 1) : null;
+}
+
+/**
+ * For the first key of a `stickiness`, one value that names its methods, such as `route,insert`. Without it, a method whose keys all
+ * have their default would not be printed, although it was set.
+ */
+function listMethods(
+  part: NestedValue,
+  parts: readonly NestedValue[],
+  origins: ResolvedOptions['origins'],
+): readonly NestedValue[] {
+  const path = findStickiness(part);
+  if (path === null) return [];
+  const keys = parts.filter((other) => findStickiness(other)?.join() === path.join());
+  if (keys[0] !== part) return [];
+  const methods = new Set(keys.map((key) => key.path[path.length]));
+  const origin = keys.find((key) => key.origin !== 'default')?.origin;
+  return [
+    { path, text: [...methods].join(','), origin: origin ?? origins[path[0] === 'pools' ? 'pools' : 'stickiness'] },
+  ];
+}
 
 /** The name that the guides use, where an option has two. */
 const shownKeyOf = (key: string): string => optionNames.filter((name) => name === key).flatMap(namesOf)[0] ?? key;
