@@ -140,4 +140,4 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: limpet, instance: a }
             exp_annotations:
-              summary: "4 changes were acknowledged, and the repository does not have them."
+              summary: "4 changes were acknowledged, and the external store does not have them."

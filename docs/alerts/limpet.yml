@@ -73,7 +73,7 @@ groups:
         expr: sum by (job, instance) (increase(limpet_repository_lost_total[10m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanize }} changes were acknowledged, and the repository does not have them."
+          summary: "{{ $value | humanize }} changes were acknowledged, and the external store does not have them."
       - alert: LimpetReplicationSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(limpet_replication_wait_seconds_bucket[5m]))) > 0.1

@@ -44,7 +44,7 @@ test('the disk is full when a node dies: failed over and told; with room again t
   await cluster.settled();
   const told = (): readonly string[] =>
     cluster.events.map(({ msg }) => String(msg)).filter((text) => text.includes('ENOSPC'));
-  expect(told()).toContainEqual(expect.stringContaining('the view cannot be written to disk'));
+  expect(told()).toContainEqual(expect.stringContaining('the list of nodes cannot be written to disk'));
   expect(eventOf(cluster, 'death')).toMatchObject({ node: 'n2', lost: 0 });
 
   rmSync(filler);

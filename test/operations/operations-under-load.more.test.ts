@@ -25,7 +25,7 @@ test('operations: drain, undrain, restart --rolling, scale under load: no reques
   ]);
   expect(drained.lastDeaths).toEqual([]);
 
-  expect(await operate(cluster, 'undrain', 'n2')).toMatch(/n2 is in the ring/);
+  expect(await operate(cluster, 'undrain', 'n2')).toMatch(/n2 is back in service/);
   const before = [await pidOf('n1'), await pidOf('n2'), await pidOf('n3')];
   await operate(cluster, 'restart', '--rolling');
   const after = await cluster.status();

@@ -200,7 +200,7 @@ describe('release folders', () => {
     cluster = await start();
     expect([await served(cluster), cluster.output()]).toEqual([
       'two two',
-      expect.stringContaining('only a start with --keep-deploy'),
+      expect.stringContaining('to serve that version, start with --keep-deploy'),
     ]);
 
     rmSync(join(site, 'two'), { recursive: true });

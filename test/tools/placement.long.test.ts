@@ -28,24 +28,27 @@ const named = (spreads: readonly Spread[], name: string): Spread => {
 };
 
 describe('placement', () => {
-  test.each([4, 20])('placement on %i nodes: shares as even as dice, and nobody moves without a reason', (nodes) => {
-    const sessions = 20_000;
-    const spreads = spreadSessions(nodes, sessions);
-    const own = named(spreads, 'rendezvous');
-    const most = (expectMost(sessions, nodes) * nodes) / sessions;
-    expect(own.busiest).toBeGreaterThanOrEqual(1);
-    expect(own.busiest - 1).toBeLessThan(2 * (most - 1));
-    expectIdeal(own.join, 1 / (nodes + 1), sessions);
-    expectIdeal(own.leave, 1 / nodes, sessions);
-    expectIdeal(own.heavier, 2 / (nodes + 1) - 1 / nodes, sessions);
-    expect(own.successor - 1 / (nodes - 1)).toBeLessThan(slackOf(1 / (nodes - 1), own.orphans));
-    // What the page says of the others; and that these figures can be other than ideal.
-    expect(named(spreads, 'jump').successor).toBe(1);
-    expect(named(spreads, 'jump').leave.needless).toBeGreaterThan(0.5 / nodes);
-    expect(named(spreads, 'Maglev').join.needless).toBeGreaterThan(0);
-    expectIdeal({ ...named(spreads, 'ring').leave, moved: 1 / nodes }, 1 / nodes, sessions);
-    expect(named(spreads, 'ring').busiest).toBeGreaterThan(own.busiest);
-  });
+  test.each([4, 20])(
+    'spreads sessions over %i nodes as evenly as a random choice, and moves none without a reason',
+    (nodes) => {
+      const sessions = 20_000;
+      const spreads = spreadSessions(nodes, sessions);
+      const own = named(spreads, 'rendezvous');
+      const most = (expectMost(sessions, nodes) * nodes) / sessions;
+      expect(own.busiest).toBeGreaterThanOrEqual(1);
+      expect(own.busiest - 1).toBeLessThan(2 * (most - 1));
+      expectIdeal(own.join, 1 / (nodes + 1), sessions);
+      expectIdeal(own.leave, 1 / nodes, sessions);
+      expectIdeal(own.heavier, 2 / (nodes + 1) - 1 / nodes, sessions);
+      expect(own.successor - 1 / (nodes - 1)).toBeLessThan(slackOf(1 / (nodes - 1), own.orphans));
+      // What the page says of the others; and that these figures can be other than ideal.
+      expect(named(spreads, 'jump').successor).toBe(1);
+      expect(named(spreads, 'jump').leave.needless).toBeGreaterThan(0.5 / nodes);
+      expect(named(spreads, 'Maglev').join.needless).toBeGreaterThan(0);
+      expectIdeal({ ...named(spreads, 'ring').leave, moved: 1 / nodes }, 1 / nodes, sessions);
+      expect(named(spreads, 'ring').busiest).toBeGreaterThan(own.busiest);
+    },
+  );
 
   test('jump hash: keys and buckets of the published program: its results', () => {
     const hash = (low: number) => ({ high: 0, low });

@@ -135,7 +135,8 @@ export class Balancer {
           reports: (reports) => this.#report({ kind: 'upstream-reports', reports }),
           pins: (pins, sync) => {
             const isSent = this.#link.send({ kind: 'pins', pins, ...(sync !== undefined && { sync }) });
-            // The link would write after the response, and another balancer's sync could overtake the pins.
+            // Send the pins before the response leaves. Otherwise the user's next request could reach another balancer,
+            // which would ask the supervisor for the pins before the supervisor has them.
             this.#link.flush();
             return isSent;
           },

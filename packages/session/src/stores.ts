@@ -20,7 +20,7 @@ export async function openRepository(
     changed: (name) => engine?.changed(name),
     lost: () => engine?.lost(),
     emptied: () => engine?.emptied(),
-    trouble: (why) => (engine === null ? options.report(`the repository: ${why}`) : engine.failed(why)),
+    trouble: (why) => (engine === null ? options.report(`the external store: ${why}`) : engine.failed(why)),
     notice: options.report,
   };
   const client = await connect(place, listener, options);

@@ -74,7 +74,7 @@ export class ServedPool {
       plan.ciphers !== this.#plan.ciphers
     ) {
       this.#verification = planVerification(plan, this.#log);
-      this.#closeBut(new Set());
+      this.#closeAllExcept(new Set());
     }
     const isLost = ({ name }: UpstreamPlan) => !plan.upstreams.some((one) => one.name === name);
     this.#former = [...this.#former, ...this.#plan.upstreams].filter(isLost).slice(-formerMax);
@@ -91,11 +91,11 @@ export class ServedPool {
       wanted.set(text, this.#known.get(text) ?? new PoolUpstream(this.name, plan, this.#verification, this.#budget));
     }
     this.upstreams = [...wanted.values()];
-    this.#closeBut(new Set(this.upstreams));
+    this.#closeAllExcept(new Set(this.upstreams));
     this.#known = wanted;
   }
 
-  #closeBut(kept: ReadonlySet<PoolUpstream>): void {
+  #closeAllExcept(kept: ReadonlySet<PoolUpstream>): void {
     for (const upstream of this.#known.values()) if (!kept.has(upstream)) upstream.close();
     this.#known = new Map();
   }
@@ -163,7 +163,7 @@ export class ServedPool {
 
   /** Stops routing to the pool. Running requests finish. */
   close(): void {
-    this.#closeBut(new Set());
+    this.#closeAllExcept(new Set());
     this.upstreams = [];
     for (const wake of this.#waiting.splice(0)) wake();
   }

@@ -219,7 +219,7 @@ export const describe = ({ reader, byDefault, means, effect }: Option<unknown>):
   ...reader.schema,
 });
 
-/** A key of a file, with those inside of its value. */
+/** Where a key stands in a configuration file, and where the keys stand that are nested in its value. */
 export interface KeyPosition {
   readonly name: string;
   readonly line: number;

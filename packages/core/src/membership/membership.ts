@@ -102,11 +102,11 @@ export class Membership {
         return this.#drain(event.node, nowMs);
       case 'undrain':
         this.#out.delete(event.node);
-        return this.#desired(nowMs);
+        return this.#applyWanted(nowMs);
       case 'want':
         assert(event.nodes.length > 0, 'a cluster wants at least one node');
         this.#wanted = event.nodes;
-        return this.#desired(nowMs);
+        return this.#applyWanted(nowMs);
       case 'rules':
         this.#requestPlacementRules(event.rules, nowMs);
         return this.#move(nowMs);
@@ -161,14 +161,14 @@ export class Membership {
     if (serving.includes(node) && others.length === 0) {
       // This also cancels a drain that the previous supervisor began.
       const isKnown = this.#out.delete(node);
-      return [{ kind: 'refused', node, why: 'last' }, ...(isKnown ? this.#desired(nowMs) : [])];
+      return [{ kind: 'refused', node, why: 'last' }, ...(isKnown ? this.#applyWanted(nowMs) : [])];
     }
     this.#out.add(node);
-    return this.#desired(nowMs);
+    return this.#applyWanted(nowMs);
   }
 
   /** Applies a change of the desired state. */
-  #desired(nowMs: number): readonly MembershipEffect[] {
+  #applyWanted(nowMs: number): readonly MembershipEffect[] {
     return [...this.#replan(nowMs), ...this.#move(nowMs), ...this.#settle()];
   }
 

@@ -65,7 +65,7 @@ export const requestMetrics = {
   exceptions: {
     name: 'limpet_balancer_exceptions_total',
     help: 'Exceptions in a balancer that have ended one request or connection.',
-    advice: "Each is a bug in Limpet or Node. The balancer's log has the stack.",
+    advice: "Each is a bug in Limpet or Node. The balancer's output has the stack.",
   },
 } satisfies MetricTable;
 
@@ -84,7 +84,7 @@ export const workerMetrics = {
   },
   claims: {
     name: 'limpet_claims_total',
-    help: 'Sessions asked for here that were read from the log of another worker.',
+    help: 'Requested sessions that the node has read from the session log of another worker.',
     advice: 'It rises for a moment after each crash and restart.',
   },
   sessionBytes: {
@@ -103,13 +103,13 @@ export const repositoryMetrics = {
   },
   restored: {
     name: 'limpet_repository_restored_total',
-    help: 'Sessions of which the repository had lost changes, written again from memory.',
+    help: 'Sessions that the node has written again from memory, because the external store had lost changes.',
     advice: 'Users are not affected.',
   },
   lost: {
     name: 'limpet_repository_lost_total',
-    help: 'Changes that were answered as saved and that the repository does not have.',
-    advice: "Users miss this data: check the repository's persistence settings.",
+    help: 'Changes that Limpet has acknowledged and that the external store does not have.',
+    advice: "Users miss this data: check the store's persistence settings.",
   },
 } satisfies MetricTable;
 

@@ -69,7 +69,7 @@ export const release: Release = { version: '0.3.0', contract: 3 };
 export function findOtherRelease(written: unknown): string | null {
   const { version, contract } = Object(written) as { readonly [key in keyof Release]?: unknown };
   if (contract === undefined || contract === release.contract) return null;
-  return version === release.version ? `${version} (contract ${contract})` : String(version);
+  return version === release.version ? `${version} (internal protocol ${contract})` : String(version);
 }
 
 /** Throws LIMPET_UPGRADED if the supervisor's release is incompatible with this one. `reported`: the parsed `LIMPET_RUN`. */

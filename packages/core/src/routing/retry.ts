@@ -4,7 +4,7 @@ import type { Outcome } from '../protocol/headers.ts';
 import type { Death, RequestLogEntry, StoredResponse } from '../protocol/messages.ts';
 
 /**
- * Retry rules for requests to nodes; see docs/design.md. The balancer calls `decideRetry` after a failed attempt, and the worker
+ * Retry rules for requests to nodes; see docs/guarantees.md. The balancer calls `decideRetry` after a failed attempt, and the worker
  * calls `decideRetried` when it receives a retry.
  */
 

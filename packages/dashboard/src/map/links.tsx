@@ -4,7 +4,7 @@ import type { SessionMove } from './node-state.ts';
 
 /** In pixels. */
 const widest = 10;
-/** Chord labels keep this distance from the view number in the centre. */
+/** Chord labels keep this distance from the number of nodes in the centre. */
 const middle = 74;
 
 /** Draws a chord between each primary and buddy. Its width shows how many sessions they share. */

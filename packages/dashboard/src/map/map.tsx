@@ -69,7 +69,7 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
         )}
       </svg>
       <Balancers snapshot={snapshot} />
-      {ring !== null && <ViewNumber view={status.view} left={centre.x} top={centre.y} />}
+      {ring !== null && <NodeCount nodes={status.ring.length} left={centre.x} top={centre.y} />}
       {status.nodes.map((node) => {
         const place = geometry.places.get(node.id);
         const state = stateOf(node, status);
@@ -112,12 +112,11 @@ function Balancers({ snapshot: { status, total } }: { snapshot: Snapshot }) {
   );
 }
 
-/** The `key` creates a new element for each view, which restarts the CSS animation. */
-function ViewNumber({ view, left, top }: { view: Snapshot['status']['view']; left: number; top: number }) {
-  const number = view === null ? '–' : `${view.term}.${view.number}`;
+/** The `key` creates a new element for each number, which restarts the CSS animation. */
+function NodeCount({ nodes, left, top }: { nodes: number; left: number; top: number }) {
   return (
-    <p class="view-number" style={{ left: `${left}px`, top: `${top}px` }}>
-      view <b key={number}>{number}</b>
+    <p class="node-count" style={{ left: `${left}px`, top: `${top}px` }}>
+      <b key={nodes}>{nodes}</b> in service
     </p>
   );
 }

@@ -53,7 +53,7 @@ test('load: a faithful counter: nothing lost, nothing doubled', async () => {
   expect(formatReport(result)).toContain('every session holds what was acknowledged');
 });
 
-test('load: an addition forgotten: lost', async () => {
+test('counts the additions that a server has forgotten as lost', async () => {
   const result = await runLoad(
     options,
     await counterServer((nth, session) => {

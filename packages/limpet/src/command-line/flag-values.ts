@@ -59,11 +59,11 @@ export function findUpstream({ nodes, pools }: Pick<Status, 'nodes' | 'pools'>, 
 export const versionFlags: readonly CommandFlag[] = [
   flag(
     '--cwd <folder>',
-    "Working directory of the version. Default: the start's, or the same place in the new release behind a link.",
+    'Working directory of the version. Default: that of limpet start, or the same place in the new release behind a link.',
   ),
   flag(
     '--env-file <file>',
-    'Environment file of the version; may be repeated. Its variables override those of the start.',
+    'Environment file of the version; may be repeated. Its variables override those that limpet start was given.',
     'values',
   ),
   flag('--name <name>', 'Name of the version, which the app finds in LIMPET_APP_VERSION. Default: v2, v3, …'),

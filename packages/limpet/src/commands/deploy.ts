@@ -13,7 +13,7 @@ export const deploy = clientCommand({
   usage: 'deploy <file> [--keep-old <time>] [--over <time>] [options]',
   summary: 'replaces the running version of the app with a new one, under load',
   about:
-    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. Only a start with --keep-deploy serves the deployed version after a full stop.',
+    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
   words: [1, 1],
   wordName: 'the file of the new version',
   flags: [

@@ -53,7 +53,7 @@ export const undrain = clientCommand({
   usage: 'undrain <node> [--json]',
   summary: 'returns a drained node to service, or cancels its drain',
   about:
-    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in the ring and has its share of the sessions. A drained upstream gets new users again.',
+    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in service and has its share of the sessions. A drained upstream gets new users again.',
   words: [1, 1],
   wordName: 'a node',
   examples: [['limpet undrain n2', 'after limpet drain n2']],
@@ -71,7 +71,7 @@ export const undrain = clientCommand({
         const found = nodes.find(({ id }) => id === node);
         return found?.givenUp ? `${node} stays down: ${found.reason}` : null;
       },
-      done: (status) => (findUpstream(status, node) === null ? `${node} is in the ring` : `${node} is back in service`),
+      done: `${node} is back in service`,
     });
   },
 });

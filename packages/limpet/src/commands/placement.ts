@@ -1,6 +1,7 @@
 import { clientCommand, connect, jsonFlag, usageError } from '../command-line/command.ts';
 import { readDestination, readSecretArgument, readTarget } from '../command-line/flag-values.ts';
 import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import { count } from '../output/units.ts';
 
 export const scale = clientCommand({
   name: 'scale',
@@ -27,7 +28,7 @@ export const scale = clientCommand({
         status.versions[0]?.nodes.length === nodes &&
         status.nodes.length === status.versions.reduce((sum, one) => sum + one.nodes.length, 0) &&
         status.nodes.every(({ id, mode, givenUp }) => mode === 'drain' || givenUp || status.ring.includes(id)),
-      describe: (status) => `${status.ring.length} nodes in the ring · ${describeMove(status)}`,
+      describe: (status) => `${count(status.ring.length, 'node')} in service · ${describeMove(status)}`,
       failure: (status) => {
         const failed = status.nodes.find(({ givenUp }) => givenUp);
         return failed === undefined ? null : `${failed.id} stays down: ${failed.reason}`;

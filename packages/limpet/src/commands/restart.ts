@@ -1,6 +1,7 @@
 import { clientCommand, jsonFlag, usageError } from '../command-line/command.ts';
 import { readNode } from '../command-line/flag-values.ts';
 import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import { count } from '../output/units.ts';
 
 export const restart = clientCommand({
   name: 'restart',
@@ -27,7 +28,16 @@ export const restart = clientCommand({
       // A node that was down is started directly and never appears in `restarts`.
       isDone: ({ restarts, settled, next, ring }) =>
         settled && next === null && !isLeft(restarts) && (node === null || ring.includes(node)),
-      describe: (status) => `${status.restarts.length} to go · ${describeMove(status)}`,
+      describe: (status) => {
+        const left = status.restarts.length;
+        const what =
+          node !== null
+            ? `restarting ${node}`
+            : left > 0
+              ? `${count(left, 'node')} left to restart`
+              : 'restarting the last node';
+        return `${what} · ${describeMove(status)}`;
+      },
       failure: ({ nodes, abandonedRestart }) => {
         if (abandonedRestart !== undefined) return abandonedRestart;
         const failed = nodes.find(({ id, givenUp }) => givenUp && (node === null || id === node));

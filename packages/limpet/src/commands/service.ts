@@ -17,7 +17,8 @@ export const service: Command = {
   words: [1, Number.POSITIVE_INFINITY],
   wordName: 'install or uninstall',
   options: optionNames,
-  commonOptions,
+  // A service rarely needs these two, and with them the help would not fit the screen.
+  commonOptions: commonOptions.filter((name) => name !== 'watch' && name !== 'upstream'),
   flags: [
     flag('--name <name>', "Name of the service and its user. Default: that of the app's folder."),
     flag('--git', 'Also makes release folders, and a git repository that deploys each push to main.'),

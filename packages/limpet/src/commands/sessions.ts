@@ -84,7 +84,7 @@ export const why = clientCommand({
   usage: 'why <cookie or id>',
   summary: 'says which node has a session, and why that one',
   about:
-    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first in the ring is the primary, the next is its buddy. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
+    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first node that is in service is the primary, and the next is its buddy. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
   words: [1, 1],
   wordName: 'a cookie or an id',
   examples: [
@@ -100,18 +100,17 @@ export const why = clientCommand({
 });
 
 /** Lines of `limpet why`. */
-export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, reason }: WhyResult): readonly string[] {
+export function formatWhy({ hash, secret, secrets, ranks, primary, held, reason }: WhyResult): readonly string[] {
   const signed = secrets === 1 ? 'signed by this cluster' : `signed with secret ${secret} of ${secrets}`;
-  const where = view === null ? 'there is no view yet' : `ranked in view ${view.term}.${view.number}`;
   const home = ranks[0]?.node ?? null;
   const words = {
-    primary: home === primary ? 'primary: serves the session' : `primary while ${home} is not in the ring`,
+    primary: home === primary ? 'primary: serves the session' : `primary while ${home} is not in service`,
     buddy: `buddy: takes over if ${primary} dies`,
     spare: '',
-    absent: 'not in the ring',
+    absent: 'not in service',
   };
   return [
-    `session ${hash}, ${signed}, ${where}`,
+    `session ${hash}, ${signed}`,
     ...formatTable(
       ['rank', 'node', ''],
       ranks.map(({ node, role }, at) => [String(at + 1), node, words[role]]),

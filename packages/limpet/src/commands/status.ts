@@ -132,15 +132,11 @@ export function formatStatus(status: ShownStatus): readonly string[] {
 }
 
 /** Lines of `limpet status` for a cluster whose supervisor is gone. */
-export function formatUnsupervised({ url, view, balancers, nodes }: UnsupervisedStatus): readonly string[] {
+export function formatUnsupervised({ url, balancers, nodes }: UnsupervisedStatus): readonly string[] {
   const cells = nodes.map(({ id, pid, incarnation, health }) => [id, String(pid ?? '-'), `#${incarnation}`, health]);
   return [
     `app ${url ?? '-'}`,
-    [
-      ...(view === null ? [] : [`view ${view.term}.${view.number}`]),
-      'no supervisor',
-      ...balancers.map(({ id, pid }) => `${id} pid ${pid}`),
-    ].join(' · '),
+    ['no supervisor', ...balancers.map(({ id, pid }) => `${id} pid ${pid}`)].join(' · '),
     ...(cells.length === 0 ? [] : ['', ...formatTable(['node', 'pid', 'start', 'status'], cells)]),
   ];
 }

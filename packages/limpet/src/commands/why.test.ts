@@ -20,11 +20,11 @@ const answer: WhyResult = {
 
 test('prints the node, the buddy and the age of a session', () => {
   expect(formatWhy(answer)).toEqual([
-    'session 629011ec, signed by this cluster, ranked in view 9.1',
+    'session 629011ec, signed by this cluster',
     'rank  node',
     '1     n3    primary: serves the session',
     '2     n1    buddy: takes over if n3 dies',
-    '3     n2    not in the ring',
+    '3     n2    not in service',
     'created 3 h ago, changed 3 times, 1,010 bytes',
   ]);
 });

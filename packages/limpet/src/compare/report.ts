@@ -61,7 +61,7 @@ function warnings(report: CompareReport): readonly string[] {
   return [
     ...(machine.loadBefore > machine.processors / 2
       ? [
-          `Other programs ran on the machine (load average ${machine.loadBefore.toFixed(1)} before the start): these times are higher than on an idle machine.`,
+          `Other programs ran on the machine (load average ${machine.loadBefore.toFixed(1)} before the comparison began): these times are higher than on an idle machine.`,
         ]
       : []),
     ...(cold.length > 0

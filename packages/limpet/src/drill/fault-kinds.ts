@@ -17,7 +17,7 @@ const table = {
   balancer: { weight: 5, means: 'SIGKILL for a balancer' },
   supervisor: {
     weight: 4,
-    means: 'SIGKILL for the supervisor, every other time for a worker meanwhile, and a start that takes over',
+    means: 'SIGKILL for the supervisor, every other time for a worker meanwhile, and a new supervisor that takes over',
   },
   rolling: { weight: 1, means: 'limpet restart --rolling', isCommand: true },
   scale: { weight: 1, means: 'limpet scale, one node more and back', isCommand: true },

@@ -56,8 +56,8 @@ const deathRows = ({ deaths }: DrillReport): readonly TableRow[] =>
   (
     [
       ['signal to proof of death', deaths.detected],
-      ['proof to the next view on disk and sent', deaths.published],
-      ['of that: writing the view', deaths.disk],
+      ['proof to the new list of nodes on disk and sent', deaths.published],
+      ['of that: writing the list', deaths.disk],
       ["proof to the cluster's own probe served", deaths.probe],
       ['proof to complete takeover', deaths.copies],
       ['proof to the node being back', deaths.back],

@@ -52,3 +52,8 @@ test("formats a balancer's JSON lines as text, and leaves its other output and t
   expect(parseBalancerLogLine('b1', '{ half')).toBeNull();
   expect(parseBalancerLogLine('n1', line)).toBeNull();
 });
+
+test('says in words how many similar lines a balancer has left out', () => {
+  const lineWith = (untold: number) => formatBalancerLogLine({ level: 'warn', text: 'refused', fields: { untold } });
+  expect([lineWith(0), lineWith(3)]).toEqual(['refused', 'refused (3 similar lines left out)']);
+});

@@ -1,5 +1,6 @@
 import { type LogLevel, printable } from '@limpet/core';
 import type { Screen } from '../terminal/screen.ts';
+import { count } from './units.ts';
 
 export interface BalancerLogLine {
   readonly level: LogLevel;
@@ -16,8 +17,9 @@ export function parseBalancerLogLine(node: string, line: string): BalancerLogLin
 }
 
 /** `refused an answer (request 3f…, node n2)`. */
-export function formatBalancerLogLine({ text, fields }: BalancerLogLine): string {
+export function formatBalancerLogLine({ text, fields: { untold, ...fields } }: BalancerLogLine): string {
   const details = Object.entries(fields).map(([name, value]) => `${name} ${formatField(value)}`);
+  if (typeof untold === 'number' && untold > 0) details.push(`${count(untold, 'similar line')} left out`);
   return details.length === 0 ? text : `${text} (${details.join(', ')})`;
 }
 

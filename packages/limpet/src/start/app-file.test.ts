@@ -113,7 +113,7 @@ test("uses the command's own preload for a traced copy, and for an earlier contr
   expect(choose(own.version, 2)).toEqual({ preload: null, notice: null });
   expect(choose('0.1.0', 2)).toEqual({ preload: null, notice: null });
   for (const contract of [1, 4])
-    expect(() => choose(own.version, contract)).toThrow(`(version ${own.version}, contract ${contract})`);
+    expect(() => choose(own.version, contract)).toThrow(`(version ${own.version}, internal protocol ${contract})`);
 });
 
 test("prefers the project's tsx to Node's type stripping, unless tsx could not run the file", () => {

@@ -46,7 +46,7 @@ export function chooseInstallation(appFile: string, own: Installation): ChosenIn
   if (isShared && contract >= sharedRuntimeContract && contract <= (own.contract ?? 0))
     return { preload: null, notice: null };
   const versionOf = (copy: Installation): string =>
-    isSameVersion ? `${copy.version}, contract ${copy.contract ?? 'unknown'}` : copy.version;
+    isSameVersion ? `${copy.version}, internal protocol ${copy.contract ?? 'unknown'}` : copy.version;
   throw new LimpetError('LIMPET_OTHER_COPY', {
     app: found.folder,
     appVersion: versionOf(found),

@@ -52,7 +52,7 @@ export function formatTop(state: TopState, columns: number, rows: number, paint:
   return [...middle, ...blank, [], ...foot].slice(-rows).map((line) => fit(line, columns, paint));
 }
 
-function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status): readonly FrameLine[] {
+function formatHead({ url, settled, nodes, balancers, supervisor }: Status): readonly FrameLine[] {
   const sessions = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
   const living = balancers.filter(({ health }) => health === 'alive').length;
   const state: Span = settled ? ['settled', 'green'] : ['sessions are moving', 'yellow'];
@@ -60,12 +60,7 @@ function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status
     nodes.length === 0
       ? [['limpet', 'bold'], [`  ${url}`]]
       : [['limpet', 'bold'], [`  ${url}  ·  ${count(sessions, 'session')}  ·  `], state],
-    [
-      [
-        `view ${view === null ? '-' : `${view.term}.${view.number}`}  ·  ${count(living, 'balancer')}  ·  up ${formatAge(supervisor.uptimeMs)}`,
-        'dim',
-      ],
-    ],
+    [[`${count(living, 'balancer')}  ·  up ${formatAge(supervisor.uptimeMs)}`, 'dim']],
     [],
   ];
 }

@@ -105,7 +105,7 @@ export class RepositoryEngine implements Engine {
       cutOffAfterMs: this.#timeoutMs,
       ping: () => client.ping(),
       turned: (isSilent) =>
-        isSilent ? this.#trouble.silent(options.trouble) : options.report('the repository answers again'),
+        isSilent ? this.#trouble.silent(options.trouble) : options.report('the external store answers again'),
       cutOffChanged: () => options.cutOffChanged?.(),
     });
     const parts: RepositoryParts = {

@@ -85,19 +85,19 @@ export class StoreErrors {
   }
 
   silent(mode: StoreTrouble): void {
-    this.#report(`the repository does not answer: ${consequences[mode]}`);
+    this.#report(`the external store does not answer: ${consequences[mode]}`);
   }
 
   /** A connection error or an error reply. */
   failed(text: string): void {
     this.#lastError = { text, at: Date.now() };
-    this.#report(`the repository: ${text}`);
+    this.#report(`the external store: ${text}`);
   }
 
   /** The repository had lost an acknowledged version, which was rewritten from the cache. */
   restored(): void {
     this.#counters.restored += 1;
-    this.#report('the repository has lost changes to a session: they are written again from memory');
+    this.#report('the external store has lost changes to a session: they are written again from memory');
   }
 
   /** A change that was acknowledged to a client is permanently lost. */

@@ -16,7 +16,7 @@ test('lists a view after the death that caused it', async () => {
   timeline.view({ term: 1, number: 8, ring: ['n1', 'n3'] } as never);
   timeline.event({ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' });
   await Promise.resolve();
-  expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL) and is being replaced', 'view 1.8: n1 n3']);
+  expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL) and is being replaced', 'in service: n1 n3']);
 });
 
 test("marks only an improvement of an upstream's health as a recovery", () => {

@@ -128,8 +128,8 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
 
 const sessionsOf = (count: number): string => (count === 1 ? '1 session' : `${count} sessions`);
 
-function describeView({ term, number, ring }: View): string {
-  return `view ${term}.${number}: ${ring.length > namesMax || ring.length === 0 ? `${ring.length} nodes` : ring.join(' ')}`;
+function describeView({ ring }: View): string {
+  return `in service: ${ring.length > namesMax || ring.length === 0 ? `${ring.length} nodes` : ring.join(' ')}`;
 }
 
 function describePromotion({ node, sessions, took, ownSessions }: DeathReport): string {

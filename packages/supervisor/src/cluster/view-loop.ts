@@ -117,6 +117,6 @@ function tryWrite(write: () => void): string | null {
     write();
     return null;
   } catch (error) {
-    return `the view cannot be written to disk: ${reasonOf(error)}`;
+    return `the list of nodes cannot be written to disk: ${reasonOf(error)}`;
   }
 }

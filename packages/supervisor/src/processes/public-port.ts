@@ -131,7 +131,9 @@ export class PublicPort {
     this.#isHolderStarting = false;
     if (started instanceof RunningChild) return this.attachHolder(started);
     if (started !== null) {
-      warn(`only the balancers keep port ${this.number} open, because the port holder did not start: ${started}`);
+      warn(
+        `only the balancers keep port ${this.number} open, because the helper process that should keep it open did not start: ${started}`,
+      );
     }
     this.#holdLater();
   }

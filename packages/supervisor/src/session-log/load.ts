@@ -151,7 +151,7 @@ async function copyOrReturn(
     };
     return { ...loaded, missing: unreadable, damaged: [], commit };
   } catch (error) {
-    const message = `the sessions stay in ${repository}, and their users are signed out here: ${reasonOf(error)}. A start with that store serves them again`;
+    const message = `the sessions stay in ${repository}, and their users are signed out here: ${reasonOf(error)}. If you start Limpet with that store, it serves them again`;
     emit({ kind: 'warning', message });
     record('log', {});
     rmSync(to, { recursive: true, force: true });
@@ -183,7 +183,7 @@ async function findSource({ options, run, keys, newest, emit }: LoadParts): Prom
   }
   const files = options.keepSessions ? findSavedFiles(run.saved, newest, emit) : [];
   if (newest === null && files.length > 0 && hasSessionLog(options)) {
-    const message = `there are saved sessions in ${run.saved} and no readable view file: they may be out of date`;
+    const message = `there are saved sessions in ${run.saved} and Limpet cannot read its list of nodes: the sessions may be out of date`;
     emit({ kind: 'warning', message });
   }
   return { left: null, files };

@@ -145,16 +145,18 @@ export function setAsideLogFolder(path: string, run: RunDirectory): string {
   const [beside, onDisk] = [`${path}.damaged`, join(run.saved, `${basename(path)}.damaged`)];
   try {
     renameSync(path, beside);
-    if (dirname(path) !== sharedMemory) return `the log is kept in ${beside}`;
+    if (dirname(path) !== sharedMemory) return `the session log is kept in ${beside}`;
     // In shared memory it would take the room of the next cluster.
     mkdirSync(onDisk, { recursive: true, mode: 0o700 });
     cpSync(beside, onDisk, { recursive: true });
   } catch (error) {
     if (existsSync(onDisk)) rmSync(onDisk, { recursive: true, force: true });
-    return existsSync(beside) ? `the log is kept in ${beside}` : `the log cannot be kept: ${reasonOf(error)}`;
+    return existsSync(beside)
+      ? `the session log is kept in ${beside}`
+      : `the session log cannot be kept: ${reasonOf(error)}`;
   }
   rmSync(beside, { recursive: true, force: true });
-  return `the log is kept in ${onDisk}`;
+  return `the session log is kept in ${onDisk}`;
 }
 
 /** Deletes the log folders in these directories that no run directory names and no process uses. For `run.saved` the caller must hold the lock. */

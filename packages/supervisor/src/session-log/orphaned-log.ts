@@ -34,7 +34,7 @@ export function recoverOrphanedLog(
   };
   const folder = readLogFolder(path) ?? assumeLogFolder(path, run);
   if (folder === null || !existsSync(logsIn(path))) {
-    const message = `the session log ${path} is gone: sessions that no stop has saved are lost; --session-sync 1s keeps the log on disk over a reboot`;
+    const message = `the session log ${path} is gone: the sessions that Limpet had not saved are lost; --session-sync 1s keeps the session log on disk over a reboot`;
     return forget({ kind: 'warning', message });
   }
   if (belongsElsewhere(folder, run)) {
@@ -78,7 +78,7 @@ export function isSaved(
 
 function whyOutdated({ boot, survivesReboot }: LogFolder, newest: View | null): string | null {
   if (boot !== bootId() && !survivesReboot)
-    return 'the machine was restarted, and the log was not synced (--session-sync)';
+    return 'the machine was restarted, and the session log was not synced (--session-sync)';
   // Only the views of contract 1 have this field.
-  return newest !== null && 'next' in newest ? 'an earlier version of Limpet wrote the newest view' : null;
+  return newest !== null && 'next' in newest ? 'an earlier version of Limpet wrote the newest list of nodes' : null;
 }

@@ -131,7 +131,7 @@ export function planStart(
     return { desired: { ...initial, versions: [deployed], isDeployed: true, withdrawn }, warnings };
   }
   if (file !== givenFile) {
-    const why = keepDeploy ? 'that file is missing' : 'only a start with --keep-deploy does that';
+    const why = keepDeploy ? 'that file is missing' : 'to serve that version, start with --keep-deploy';
     warnings.push(`serving ${givenFile}, not ${name} (${file}), which was deployed last: ${why}`);
   }
   return { desired: fresh, warnings };

@@ -236,7 +236,7 @@ class ScopedIdentity implements StoreIdentity {
 }
 
 const uncertain =
-  'a session was not opened, because it may belong to another session store that the app makes during requests. If the app has only one, make it at the start';
+  'a session was not opened, because it may belong to another session store that the app makes during requests. If the app has only one, make it when the app starts';
 
 /** Gives each memory store of the app its identity, and finds those that cannot be told apart. */
 export class StoreIdentities {

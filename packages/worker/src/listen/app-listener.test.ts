@@ -114,7 +114,7 @@ test('chooses the first server after the grace when none asks for the public por
   expect(await get({ port: (second.address() as AddressInfo).port, host: '127.0.0.1' })).toMatch(/^second /);
 });
 
-test('revises the choice when the public port comes after the grace', async () => {
+test('switches to the server on the public port if it listens after another server was chosen', async () => {
   const listener = listenerFor(8080, 1);
   const metrics = listen(listener, named('metrics'), 9464);
   await untilChosen();

@@ -82,8 +82,9 @@ const counted = <Table extends MetricTable>(table: Table, rows: Rows<Readonly<Re
 /** All metrics, by name: those that processes count, and those that are read from their reports and the status. */
 export const metrics: Readonly<Record<string, Metric>> = {
   limpet_requests_total: {
-    help: 'Requests by node, status code and lane.',
-    advice: '499 is a client that left before the response. The lane `careful` needs more processor time.',
+    help: 'Requests by node, status code and HTTP parser.',
+    advice:
+      "499 is a client that left before the response. The label `lane` is `fast` for Limpet's own parser, and `careful` for Node's, which needs more processor time.",
     samples: split(traffic, ({ codes }) =>
       codes.flatMap(([code, fast, careful]) =>
         Object.entries({ fast, careful }).flatMap(([lane, count]) =>
@@ -146,7 +147,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: ofCluster(({ sessionLog }) => sessionLog?.damaged ?? 0),
   },
   limpet_unprotected_sessions: {
-    help: 'Always 0: a change is in the session log before its response leaves.',
+    help: 'Sessions whose last acknowledged change is not stored yet. There are none, because Limpet stores a change before it sends the response.',
     samples: ofCluster(({ unprotected }) => unprotected),
   },
   limpet_lost_sessions: {
@@ -169,16 +170,16 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: ofCluster(({ settled }) => settled),
   },
   limpet_view_term: {
-    help: 'Term of the view: one for each supervisor.',
+    help: 'Rises by one whenever a new supervisor starts in the run directory.',
     samples: ofCluster(({ view }) => view?.term ?? 0),
   },
   limpet_view_number: {
-    help: 'Number of the view within its term.',
+    help: 'Version of the list of nodes that are in service.',
     advice: 'It rises when a node joins or leaves.',
     samples: ofCluster(({ view }) => view?.number ?? 0),
   },
   limpet_node_up: {
-    help: '1 while the node is a healthy member.',
+    help: '1 while the node is healthy and in service.',
     advice: 'At 0, `limpet status` says why.',
     samples: ({ status }) => status.nodes.map(({ id, health }) => [{ node: id }, health === 'alive']),
   },
@@ -218,7 +219,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
   },
   limpet_upstream_moved_total: {
     help: 'Requests that belonged to the upstream of a pool and were sent elsewhere.',
-    advice: 'The log says why, and where they went.',
+    advice: 'The output says why, and where they went.',
     samples: per(upstreams)(({ moved }) => moved),
   },
   limpet_upstream_users: {
