@@ -173,7 +173,7 @@ ${optionTable(groups.app)}
 
 ## Develop
 
-\`--watch\` is among [the first ten](#the-first-ten).
+You find \`--watch\` among [the ten main options](#the-first-ten), at the top of this page.
 
 ${optionTable(groups.develop)}
 
@@ -191,7 +191,7 @@ ${optionTable(groups.sessions)}
 
 ## Store sessions
 
-These options go with \`--store\`, which is among [the first ten](#the-first-ten).
+These options go with \`--store\`, which is one of [the ten main options](#the-first-ten).
 
 ${optionTable(groups.storage)}
 
@@ -207,7 +207,7 @@ ${optionTable(groups.https)}
 
 ## Run behind a proxy
 
-First give the proxy's address to \`--trust-proxy\`, which is among [the first ten](#the-first-ten).
+First give the proxy's address to \`--trust-proxy\`, which is one of [the ten main options](#the-first-ten).
 
 ${optionTable(groups.proxy)}
 

@@ -102,7 +102,7 @@ const table = {
     byDefault: 'fail',
     takes: 'restart',
     means:
-      'What happens to requests with a session while the external store is unavailable. With fail, they get 503. With serve-from-memory, each node serves the sessions that it has in memory.',
+      'What happens to requests with a session while the external store is unavailable. With `fail`, they get 503. With `serve-from-memory`, each node serves the sessions that it has in memory.',
     effect:
       'A node that serves from memory writes its changes when the store is back. If the node dies before that, those changes are lost.',
   },
@@ -227,9 +227,8 @@ const table = {
     byDefault: 'auto',
     takes: 'now',
     means:
-      "Chooses the balancers' HTTP parser. With auto or fast, Limpet's own parser (the fast lane) reads ordinary requests, and Node's parser (the careful lane) reads the others. With careful, Node's parser reads all requests.",
-    effect:
-      "Use careful to work around a bug in Limpet's parser. It costs more processor time, and the balancer can then no longer retry a POST on the grounds that a dead worker had not read it.",
+      "Chooses the balancers' HTTP parser. With `auto` or `fast`, Limpet's own parser (the fast lane) reads ordinary requests, and Node's parser (the careful lane) reads the others. With `careful`, Node's parser reads all requests.",
+    effect: "Use `careful` to work around a bug in Limpet's parser. Node's parser costs more processor time.",
   },
   trustProxy: {
     reader: networks,
@@ -243,7 +242,7 @@ const table = {
     byDefault: 'off',
     takes: 'now',
     means:
-      'With on, Limpet expects a header of the PROXY protocol, version 1 or 2, on each connection from an address in --trust-proxy.',
+      'With `on`, Limpet expects a header of the PROXY protocol, version 1 or 2, on each connection from an address in --trust-proxy.',
     effect: 'Limpet closes such a connection if it lacks the header. Other clients need no header.',
   },
   healthPath: {
@@ -286,9 +285,9 @@ const table = {
     byDefault: 'on',
     takes: null,
     means:
-      'With on, Limpet adopts the sessions that express-session and @fastify/session would keep in the memory of a worker, so that they survive its death.',
+      'With `on`, Limpet adopts the sessions that express-session and @fastify/session would keep in the memory of a worker, so that they survive its death.',
     effect:
-      'With off, those sessions end with their worker. Limpet never touches a store that the app has chosen, such as Redis.',
+      'With `off`, those sessions end with their worker. Limpet never touches a store that the app has chosen, such as Redis.',
   },
   idle: {
     reader: duration(second, year),

@@ -115,16 +115,16 @@ export const logOptions = {
     byDefault: null,
     takes: null,
     means:
-      "Format of the output. pretty is for people, and json wraps every line in an object. raw passes the app's lines on unchanged. With raw, Limpet prints its own lines as JSON, except on a terminal and in systemd's journal, where it prints plain text.",
+      "Format of the output. With `pretty`, Limpet prints text for people. With `json`, it wraps every line in an object. With `raw`, it leaves the app's lines unchanged; its own lines are then plain text on a terminal and in systemd's journal, and JSON elsewhere.",
     effect:
-      "The default is pretty on a terminal and json elsewhere. Use raw if a collector reads the app's JSON lines.",
+      "The default is `pretty` on a terminal and `json` elsewhere. Use `raw` if a collector reads the app's JSON lines.",
   },
   logLevel: {
     reader: choice('debug', 'info', 'warn', 'error'),
     byDefault: 'info',
     takes: 'now',
     means: "Lowest level of Limpet's own messages that appears in the output. The app's lines always appear.",
-    effect: 'With debug, Limpet adds a line for each retry. With warn, it prints only problems.',
+    effect: 'With `debug`, Limpet adds a line for each retry. With `warn`, it prints only problems.',
   },
   accessLog: {
     reader: choice('off', 'json', 'combined'),

@@ -44,9 +44,9 @@ export const sessionStoreOptions = {
     byDefault: 'auto',
     takes: 'restart',
     means:
-      "What Limpet does with the sessions that connect-redis has stored in the Redis of --store. With share, Limpet keeps all sessions in connect-redis' keys. With move, it converts each session to its own format when the session is used. With ignore, it leaves them alone.",
+      "What Limpet does with the sessions that connect-redis has stored in the Redis of --store. With `share`, Limpet keeps all sessions in connect-redis' keys. With `move`, it converts each session to its own format when the session is used. With `ignore`, it leaves connect-redis' sessions alone.",
     effect:
-      'With share, machines that still run connect-redis see the same sessions. auto means share if Limpet finds sessions of connect-redis before it has stored any of its own, and otherwise move.',
+      'With `share`, machines that still run connect-redis see the same sessions. With `auto`, Limpet chooses `share` if it finds sessions of connect-redis before it has stored any of its own. Otherwise it chooses `move`.',
   },
 } satisfies OptionTable;
 
@@ -56,9 +56,9 @@ export const sessionLogOptions = {
     byDefault: 'on',
     takes: 'takeover',
     means:
-      'With on, Limpet saves the sessions in the run directory when you stop the cluster, and loads them when you start it again.',
+      'With `on`, Limpet saves the sessions in the run directory when you stop the cluster, and loads them when you start it again.',
     effect:
-      'With off, all sessions end when you stop the cluster. While the cluster runs, the session log is on disk even then if you set --session-log or --session-sync, or if shared memory is too small.',
+      'With `off`, all sessions end when you stop the cluster. Even with `off`, a running cluster has its session log on disk if you set --session-log or --session-sync, or if shared memory is too small.',
   },
   sessionLog: {
     reader: path('<dir>'),

@@ -21,9 +21,9 @@ export const poolOptions = allTaking(null, {
     reader: stickiness,
     byDefault: 'insert',
     means:
-      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With route, the session cookie names the upstream, as Tomcat's does. With learn, Limpet remembers the session id. With insert, Limpet adds a cookie. hash and ip choose by a value of the request and by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session.",
+      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With `route`, the session cookie names the upstream, as Tomcat's does. With `learn`, Limpet remembers the session id. With `insert`, Limpet adds a cookie. With `hash`, it chooses by a value of the request, and with `ip` by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session.",
     effect:
-      'With none, Limpet picks two upstreams for each request and takes the less busy one. For an app, Limpet by default follows the session id that the app sets, or else adds a cookie.',
+      'With `none`, Limpet picks two upstreams for each request and takes the less busy one. For an app, Limpet by default follows the session id that the app sets, or else adds a cookie.',
   },
   versions: {
     reader: versions,
@@ -42,13 +42,13 @@ export const poolOptions = allTaking(null, {
     reader: healthCheck,
     byDefault: 'off',
     means: 'Path that Limpet requests from every upstream at intervals to check its health.',
-    effect: 'With off, Limpet judges an upstream only by its responses to users.',
+    effect: 'With `off`, Limpet judges an upstream only by its responses to users.',
   },
   slowStart: {
     reader: duration(0, hour),
     byDefault: '10s',
     means: 'Time over which a recovered upstream ramps up to its full share of new users.',
-    effect: 'A longer time lets its caches fill. With 0 it gets its full share at once.',
+    effect: 'A longer time lets its caches fill. With 0, the upstream gets its full share at once.',
   },
   upstreamTimeout: {
     reader: durationOrNever(1_000, year),
@@ -76,7 +76,7 @@ export const poolOptions = allTaking(null, {
     reader: onOff,
     byDefault: 'on',
     means: "Rewrites redirects to an upstream's own host, port or path, like proxy_redirect and ProxyPassReverse.",
-    effect: 'With off, clients get each Location as the upstream sent it.',
+    effect: 'With `off`, clients get each Location as the upstream sent it.',
   },
   requestHeader: {
     reader: headers,
@@ -106,7 +106,7 @@ export const poolOptions = allTaking(null, {
     reader: onOff,
     byDefault: 'on',
     means: 'Certificates of https upstreams are verified.',
-    effect: 'With off, anyone on the network path can read and change the traffic.',
+    effect: 'With `off`, anyone on the network path can read and change the traffic.',
   },
 });
 

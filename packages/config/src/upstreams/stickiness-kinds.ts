@@ -99,7 +99,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         byDefault: 'lax',
         means: 'SameSite attribute of the cookie.',
         effect:
-          "With none, the cookie is also Partitioned, so that it works in frames of other sites; this needs TLS. Unless you choose strict, the cookie takes over SameSite=None and Partitioned from the upstream's cookies.",
+          "With `none`, the cookie is also Partitioned, so that it works in frames of other sites; this needs TLS. Unless you choose `strict`, Limpet copies SameSite=None and Partitioned from the upstream's cookies.",
       },
     },
     ({ cookie, life, sliding, secure, sameSite }) => ({
@@ -121,7 +121,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         byDefault: null,
         isRequired: true,
         means: 'Part of the request that is hashed.',
-        effect: 'Use path for caches, so that each page is cached once.',
+        effect: 'Use `path` for caches, so that each page is cached once.',
       },
       name: {
         reader: text('<name>', 'a name of at most 128 characters', /^[!-~]{0,128}$/),

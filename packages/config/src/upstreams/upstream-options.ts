@@ -55,7 +55,7 @@ export const upstreamShape = shape({
       byDefault: null,
       isRequired: true,
       means: 'Address of the upstream. Limpet resolves the host name at intervals and uses all its addresses.',
-      effect: 'With https, its certificate is verified.',
+      effect: 'If the URL begins with https, Limpet verifies the certificate of the upstream.',
     },
     weight: {
       reader: whole(0, upstreamWeightMax),
