@@ -152,7 +152,8 @@ export const metrics: Readonly<Record<string, Metric>> = {
   },
   limpet_lost_sessions: {
     help: 'Sessions that ended with their node since the supervisor began.',
-    advice: "This is an estimate from the node's last report, and 0 except with `--store memory` or `--copies 1`.",
+    advice:
+      "Limpet estimates it from the node's last report. It stays 0 unless you use `--store memory` or `--copies 1`.",
     samples: ofCluster(({ lost }) => lost),
   },
   limpet_unheld_sessions_total: {
@@ -166,7 +167,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
   ),
   limpet_settled: {
     help: '1 while every node has taken over its sessions.',
-    advice: 'Sessions are served at 0 too.',
+    advice: 'Limpet also serves sessions while it is 0.',
     samples: ofCluster(({ settled }) => settled),
   },
   limpet_view_term: {
