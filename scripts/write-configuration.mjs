@@ -142,7 +142,7 @@ After you have changed the file, \`limpet reload\` [applies it to the running cl
 If \`limpet start\` would refuse your settings, \`limpet check\` lists the problems:
 
 \`\`\`text
-limpet: the settings cannot be used as they are:
+limpet: these arguments or settings cannot be used:
   - LIMPET_PORT (environment) is 70000: a whole number from 0 to 65535
   - "copies" in /srv/shop/limpet.config.yaml:1 is 4: a whole number from 1 to 3
   - "pools.shop.upstream.n1.wieght" in /srv/shop/limpet.config.yaml:7 is not a known key: did you mean weight? [LIMPET_OPTIONS]

@@ -164,7 +164,7 @@ export const errorTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the settings cannot be used as they are:\n{problems}',
+    text: 'these arguments or settings cannot be used:\n{problems}',
   },
   LIMPET_CONFIG_FILE: {
     fault: 'operator',
