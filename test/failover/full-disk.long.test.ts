@@ -57,11 +57,11 @@ test('the disk is full when a node dies: failed over and told; with room again t
   expect(eventOf(cluster, 'sessions-saved')).toMatchObject({ sessions: 60, unsaved: 0 });
 });
 
-test('the disk is full at a stop: it ends all the same, and says how many sessions were not saved, and why', async () => {
+test('a stop on a full disk exits with 1, and says how many sessions were not saved, and why', async () => {
   const { cluster, filler } = await startOnSmallDisk();
   await createUsers(cluster.url, 60);
   fill(filler);
-  expect(await cluster.stop()).toBe(0);
+  expect(await cluster.stop()).toBe(1);
   await waitUntil(() => cluster.pids().length === 0, { what: 'every process to be gone' });
   expect(eventOf(cluster, 'sessions-saved')).toMatchObject({
     sessions: 0,
