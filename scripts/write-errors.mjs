@@ -7,7 +7,7 @@ const sections = {
   operator: ['For the operator', 'The cause is in the command line, the configuration or the machine.'],
   app: ["For the app's developer", "The cause is in the app's code."],
   client: ['For the client', 'The cause is in the request.'],
-  cluster: ['States of the cluster', 'These usually pass by themselves.'],
+  cluster: ['States of the cluster', 'These errors usually go away by themselves.'],
 };
 
 function formatRow([code, { retryable, status, text }]) {
@@ -32,7 +32,7 @@ Words in braces are filled in. \`npm run docs\` writes this page from the code.
 ${tables.join('\n')}
 ## Warnings
 
-These appear in a worker's log and in \`process.on('warning')\`.
+These warnings appear in a worker's output and in \`process.on('warning')\`.
 
 | code | cause |
 |---|---|

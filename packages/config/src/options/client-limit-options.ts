@@ -23,7 +23,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: size(256, headBytesCeiling),
     byDefault: '48k',
     means: 'Maximum size of all cookies of a request. A request with more gets 431.',
-    effect: 'Raise it if clients with many cookies are refused.',
+    effect: 'Raise the limit if Limpet refuses clients with many cookies.',
   },
   targetBytes: {
     reader: size(64, headBytesCeiling),
@@ -43,7 +43,7 @@ export const clientLimitOptions = allTaking('now', {
     byDefault: '1k',
     means:
       'Maximum size of all chunk extensions of a body. A request with more gets 413. 0 allows 16 KiB in each chunk.',
-    effect: 'Few clients send them, and the balancer drops them.',
+    effect: 'Few clients send chunk extensions, and the balancer drops them.',
   },
   firstByte: {
     alias: 'connectIdleTimeout',
@@ -63,7 +63,8 @@ export const clientLimitOptions = allTaking('now', {
   requestTime: {
     reader: durationOrNever(second, year),
     byDefault: '0',
-    means: 'Time limit for receiving a request with its body. A slower one gets 408. With 0, only --body-rate applies.',
+    means:
+      'Time that a client has to send a whole request, including the body. A slower request gets 408. With 0, only --body-rate applies.',
     effect: 'A longer time allows larger uploads over slower networks.',
   },
   bodyRate: {
@@ -78,7 +79,7 @@ export const clientLimitOptions = allTaking('now', {
     byDefault: '5m',
     means:
       'How long a request body may pause or stay below --body-rate. While other requests wait for a connection to a node, Limpet allows at most 5s.',
-    effect: "Raise it for uploads that pause. Node's own server allows 5m.",
+    effect: "Raise this option for uploads that pause. Node's own server allows 5m.",
   },
   writeStall: {
     alias: 'sendTimeout',
@@ -99,14 +100,14 @@ export const clientLimitOptions = allTaking('now', {
     reader: networks,
     byDefault: 'loopback',
     means:
-      'Addresses that many clients share, such as an office or a proxy; may be repeated. Like those of --trust-proxy, they are exempt from --address-connections.',
+      'Addresses that many clients share, such as an office or a proxy. Limpet does not apply --address-connections to these addresses, nor to those of --trust-proxy. You can give the flag several times.',
     effect: 'Each of these addresses can use all of --connections.',
   },
   connections: {
     reader: whole(1, 1_000_000),
     byDefault: '10000',
     means:
-      'Maximum client connections to each balancer. Further ones get 503 and are closed. Limpet lowers it to fit the limit of open files (ulimit -n).',
+      'Maximum client connections to each balancer. Further ones get 503 and are closed. Limpet lowers this number to fit the limit of open files (ulimit -n).',
     effect: 'More connections use more memory.',
   },
   sessionRequests: {
@@ -121,7 +122,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: durationOrNever(second, year),
     byDefault: '1h',
     means:
-      'Time that the app has to begin its response once it has the request. After it the client gets 504. 0 means no limit.',
+      'Time that the app has to begin its response once it has the request. After this time the client gets 504. 0 means no limit.',
     effect:
       'A longer time allows slow reports and exports, and keeps hung requests open longer. For upstreams, use --upstream-timeout.',
   },

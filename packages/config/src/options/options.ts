@@ -187,7 +187,7 @@ const table = {
     byDefault: '',
     takes: null,
     means:
-      'PEM file with a TLS certificate, followed by its chain; may be repeated. Each client gets the certificate for the host name that it requests.',
+      'PEM file with a TLS certificate, followed by its chain. You can give the flag several times. Each client gets the certificate for the host name that it requests.',
     effect:
       'The port then serves HTTPS and session cookies are Secure. Limpet reloads the files when they are replaced.',
   },
@@ -234,7 +234,7 @@ const table = {
     reader: networks,
     byDefault: '',
     takes: 'now',
-    means: 'Addresses of proxies whose X-Forwarded-* headers are trusted; may be repeated.',
+    means: 'Addresses of proxies whose X-Forwarded-* headers are trusted. You can give the flag several times.',
     effect: 'Each of these machines can choose the client address and the signed-in user that the app sees.',
   },
   proxyProtocol: {
@@ -295,7 +295,7 @@ const table = {
     takes: 'stop',
     means: 'A session ends after this long without a request.',
     effect:
-      'A longer time signs fewer users out and uses more memory. If you set only --absolute, and to less than 30m, this option gets the same value. For sessions that Limpet adopts from express-session or @fastify/session, the default is 14 days.',
+      'A longer time signs fewer users out and uses more memory. If you set --absolute to less than 30m and do not set --idle, --idle gets the value of --absolute. For sessions that Limpet adopts from express-session or @fastify/session, the default is 14 days.',
   },
   absolute: {
     reader: duration(second, year),
@@ -303,7 +303,7 @@ const table = {
     takes: 'stop',
     means: 'A session ends this long after it began, even if it is in use.',
     effect:
-      'This limits how long a stolen cookie works. If you set only --idle, and to more than 12h, this option gets the same value. Sessions that Limpet adopts from express-session or @fastify/session have no such limit by default.',
+      'This limits how long a stolen cookie works. If you set --idle to more than 12h and do not set --absolute, --absolute gets the value of --idle. Sessions that Limpet adopts from express-session or @fastify/session have no such limit by default.',
   },
   keyLife: {
     alias: 'idempotencyTtl',
@@ -320,9 +320,9 @@ const table = {
     byDefault: '',
     takes: 'restart',
     means:
-      'Routes whose requests Limpet may run again when their node dies, as it does with a GET; may be repeated. In a route such as "POST /cart/*", * stands for one segment of the path, and /** at the end stands for any rest.',
+      'Routes whose requests Limpet may run again when their node dies, as it does with a GET. You can give the flag several times. In a route such as "POST /cart/*", * stands for one segment of the path, and /** at the end stands for any number of segments.',
     effect:
-      'Clients get fewer 502 responses. But whatever such a request does outside the session, such as sending a mail, may happen twice.',
+      'With such routes, clients get fewer 502 responses. But whatever such a request does outside the session, such as sending a mail, may happen twice.',
   },
   readyTimeout: {
     reader: duration(100, hour),
@@ -371,7 +371,7 @@ const table = {
     byDefault: '',
     takes: null,
     means:
-      "File of environment variables for the app; may be repeated. It has the format of node's --env-file, and a later file overrides an earlier one.",
+      "File of environment variables for the app. The file has the format of node's --env-file. You can give the flag several times, and a later file overrides an earlier one.",
     effect:
       'A variable that is already set is never replaced. Limpet reads the file again when you reload, restart or deploy.',
   },
@@ -390,7 +390,7 @@ const table = {
     byDefault: '',
     takes: null,
     means:
-      'Named set of defaults for development, for production, or for a kind of upstream such as Tomcat; may be repeated.',
+      'Named set of defaults for development, for production, or for a kind of upstream such as Tomcat. You can give the flag several times.',
     effect: 'limpet check shows the resulting settings.',
   },
   config: {

@@ -15,7 +15,7 @@ export const lifecycleOptions = {
     reader: paths,
     byDefault: '',
     takes: 'now',
-    means: 'File or folder that --watch ignores; may be repeated.',
+    means: 'File or folder that --watch ignores. You can give the flag several times.',
     effect: 'List the files that the app writes, or each write restarts the nodes.',
   },
   maxMemory: {
@@ -73,7 +73,8 @@ export const lifecycleOptions = {
     takes: null,
     means:
       'Makes limpet start run the version that you deployed last in this run directory, instead of the file that you name.',
-    effect: 'Set it for a service, or a reboot undoes the last deploy.',
+    effect:
+      'Without this option, a reboot undoes the last deploy. So turn it on if you start Limpet at boot; limpet service install does that for you.',
   },
   stopTimeout: {
     field: 'stopMs' as const,

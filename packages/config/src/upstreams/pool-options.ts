@@ -14,7 +14,7 @@ export const poolOptions = allTaking(null, {
     reader: upstreams,
     byDefault: '',
     means:
-      'Name and URL of a server that Limpet does not start; may be repeated. Limpet sends requests to these servers instead of an app, and each user stays with one of them.',
+      'Name and URL of a server that Limpet does not start. Give the flag once for each server. Limpet sends requests to these servers instead of an app, and each user stays with one of them.',
     effect: '"n2=http://10.0.0.5:8080;weight=2" gets twice as many new users as others.',
   },
   stickiness: {
@@ -81,14 +81,15 @@ export const poolOptions = allTaking(null, {
   requestHeader: {
     reader: headers,
     byDefault: null,
-    means: 'Header to set in requests to upstreams, like proxy_set_header; may be repeated.',
-    effect: "It replaces the client's header of that name. An empty value removes it.",
+    means: 'Header to set in requests to upstreams, like proxy_set_header. You can give the flag several times.',
+    effect: "Limpet replaces the client's header of that name. An empty value removes the header.",
   },
   responseHeader: {
     reader: headers,
     byDefault: null,
-    means: 'Header to set in responses of upstreams, such as Strict-Transport-Security (HSTS); may be repeated.',
-    effect: "It replaces the upstream's header of that name. An empty value removes it.",
+    means:
+      'Header to set in responses of upstreams, such as Strict-Transport-Security (HSTS). You can give the flag several times.',
+    effect: "Limpet replaces the upstream's header of that name. An empty value removes the header.",
   },
   upstreamCiphers: {
     reader: ciphers,

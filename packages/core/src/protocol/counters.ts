@@ -60,7 +60,7 @@ export const requestMetrics = {
   },
   failovers: {
     name: 'limpet_failovers_total',
-    help: 'Attempts at another node than the one before, by the node that took over.',
+    help: 'Retries that went to another node than the previous attempt, counted at the node that took over.',
   },
   exceptions: {
     name: 'limpet_balancer_exceptions_total',

@@ -95,18 +95,18 @@ export const metrics: Readonly<Record<string, Metric>> = {
   },
   limpet_requests_in_flight: {
     help: 'Requests in flight.',
-    advice: 'If it rises at one node only, that node hangs.',
+    advice: 'If the number rises at one node only, that node hangs.',
     samples: per(traffic)(({ inFlight }) => inFlight),
   },
   limpet_websockets: { help: 'WebSockets that are open.', samples: per(traffic)(({ tunnels }) => tunnels) },
   ...counted(requestMetrics, traffic),
   ...counted(workerMetrics, works),
   limpet_sessions: {
-    help: 'Sessions that the node is primary or buddy of.',
+    help: 'Sessions for which the node is the primary or the buddy.',
     samples: split(workers, ({ primary, buddy }) => byRole(primary, buddy)),
   },
   limpet_sessions_bytes: {
-    help: 'Attributes of the sessions, by role; 0 for a buddy, which only indexes them.',
+    help: 'Size of the attributes of the sessions, by role. It is 0 for a buddy, because a buddy holds only an index of the sessions.',
     samples: split(workers, ({ bytes }) => byRole(bytes, 0)),
   },
   limpet_session_log_bytes: { help: 'Size of the session log of the node.', samples: perLog(({ bytes }) => bytes) },
@@ -185,12 +185,12 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: ({ status }) => status.nodes.map(({ id, health }) => [{ node: id }, health === 'alive']),
   },
   limpet_node_wanted: {
-    help: '0 while the node is drained, paused or leaving on request.',
+    help: '0 while the node is drained, paused or leaving because you have asked for that.',
     samples: ({ status }) =>
       status.nodes.map(({ id, mode, paused, leaving }) => [{ node: id }, mode === 'ready' && !paused && !leaving]),
   },
   limpet_upstream_wanted: {
-    help: '0 while the upstream of a pool is drained or off on request.',
+    help: '0 while the upstream of a pool is drained or off because you have asked for that.',
     samples: per(upstreams)(({ mode }) => mode === 'serve'),
   },
   limpet_balancer_up: {
@@ -202,7 +202,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: per(upstreams)(({ health }) => health === 'up'),
   },
   limpet_upstream_share: {
-    help: 'Part of its weight that counts for new clients: 0 to 1.',
+    help: 'Fraction of the weight of the upstream that counts when Limpet assigns new users, from 0 to 1.',
     advice: 'It is below 1 during a slow start, and 0 while the upstream is down or drained.',
     samples: per(upstreams)(({ health, mode, warmth }) => (health === 'up' && mode === 'serve' ? warmth : 0)),
   },
