@@ -53,9 +53,7 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
   expect(load.otherFailures).toBe(0);
   expect(said('suspect', 'n2', since)).toHaveLength(1);
   expect(said('kill', 'n2', since)).toHaveLength(1);
-  expect(status.lastDeaths.at(-1)?.how).toMatch(
-    /^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s, and --hang-timeout allows 2 s$/,
-  );
+  expect(status.lastDeaths.at(-1)?.how).toMatch(/^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s$/);
 });
 
 test('POSTs that a hung worker has not read run once on another node, unless they are too long to be sure', async () => {
@@ -80,7 +78,9 @@ test('a loop blocks for longer than the hang limit: killed, its sessions go on, 
   expect(said('suspect', node, since)[0]?.clock).toBe('loop');
   const response = await user.get('/api/counter');
   expect([response.status, response.json().count]).toEqual([200, 1]);
-  expect(said('kill', node, since)[0]?.message).toMatch(/its loop has been blocked for (?:[2-9]|\d{2,})\.\d s$/);
+  expect(said('kill', node, since)[0]?.message).toMatch(
+    /its loop has been blocked for (?:[2-9]|\d{2,})\.\d s, and --hang-timeout allows 2 s$/,
+  );
   const hung = await blocking;
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);
   // A session is refused where it ended two nodes, and served everywhere else.
