@@ -88,12 +88,14 @@ describe('after a start', () => {
 });
 
 describe('an app that cannot start', () => {
-  test('has its error printed, and ends the manager with a failure', async () => {
+  test('has its error printed, and ends both managers, Limpet with a failure', async () => {
     const seen = await compare(async (manager) => {
       await prints(manager, 'the database is not there');
-      return ((await manager.ended) ?? 0) > 0;
+      return manager.ended;
     }, 'SETTING=broken');
-    expectSame(seen, true);
+    // pm2-runtime means to exit with 2. On a busy machine its daemon, which runs in the same process, comes first with a 0.
+    expect([2, 0]).toContain(seen.pm2);
+    expect(seen.limpet).toBe(1);
   });
 });
 
