@@ -16,7 +16,11 @@ const [requests, connections] = [1_000, Math.min(32, users)];
 /** For each step: the processes that take it, a piece of the bundle, and what replaces that piece. `$off` is true while the step is off. */
 const steps = {
   'resetting the shared socket': ['workers', 'shared.end(req, head.client);', 'if (!$off) $&'],
-  'checking that the response is whole': ['workers', 'if (gate.missingBytes > 0)', 'if (!$off && gate.missingBytes > 0)'],
+  'checking that the response is whole': [
+    'workers',
+    'if (gate.missingBytes > 0)',
+    'if (!$off && gate.missingBytes > 0)',
+  ],
   'entering the async context again': ['workers', 'exchanges.runStores(', 'if ($off) this.#callApp(); else $&'],
   'holding the response in the gate': ['workers', 'else if (gated.participant === null ||', '$& $off ||'],
   'recording the use of a session that was only read': [
@@ -29,11 +33,7 @@ const steps = {
     '#readLogs(startMs, isExtra, isUrgent) {',
     '$& if ($off) return true;',
   ],
-  'shortcut: a read does not take the way of a write': [
-    'workers',
-    'this.#recordUse(',
-    '!$off && $&',
-  ],
+  'shortcut: a read does not take the way of a write': ['workers', 'this.#recordUse(', '!$off && $&'],
   'shortcut: the responses to reads leave together': [
     'workers',
     'get mayCommitLater() {',
