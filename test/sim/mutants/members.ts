@@ -38,7 +38,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'the last member may be killed',
     rule: 'hang',
     file: 'packages/core/dist/membership/health.js',
-    find: 'if (this.#view === null || Object.keys(this.#view.members).every((id) => id === member.node))',
+    find: "if (this.#view === null || (isLast && !(this.#killsLast && clock === 'loop')))",
     replace: 'if (this.#view === null)',
     why: 'No node is left to serve.',
   },
