@@ -138,7 +138,7 @@ After you have changed the file, \`limpet reload\` [applies it to the running cl
 
 ### Check your settings
 
-\`limpet check\` starts nothing. It prints the settings that you have made, says where each comes from, and counts the options that have their default. \`limpet check --all\` prints those too.
+\`limpet check\` shows the settings of the next start, and not those of a running cluster. It starts nothing. It prints the settings that you have made, says where each comes from, and counts the options that have their default. \`limpet check --all\` prints those too.
 If \`limpet start\` would refuse your settings, \`limpet check\` lists the problems:
 
 \`\`\`text

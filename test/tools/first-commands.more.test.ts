@@ -41,6 +41,10 @@ test('finds the cluster from a subfolder, and lists the nodes when kill names no
   });
 });
 
+test('says that a process has printed nothing yet', async () => {
+  expect(await limpet('logs', 'b1')).toMatchObject({ code: 0, stdout: '', stderr: 'there is no output of b1 yet\n' });
+});
+
 test('prints a cookie whose requests share one session', async () => {
   const { stdout, stderr } = await limpet('session');
   const add = async () =>

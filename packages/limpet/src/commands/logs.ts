@@ -60,6 +60,8 @@ export const logs = clientCommand({
       for (const name of present) if (name !== 'access' && !files.has(name)) open(name, linesMax);
     }
     for (const file of files.values()) file.close();
+    if (pending.length === 0 && lines > 0 && !call.flags.has('--json'))
+      call.screen.err(`there is no output${wanted === undefined ? '' : ` of ${wanted}`} yet`);
     flush();
     return 0;
   },

@@ -108,10 +108,6 @@ export function formatVersions({
     ...(rollout === null || kept.some(({ name }) => name === rollout.from)
       ? []
       : [`${rollout.moved} % of the users of ${rollout.from} are moving to ${rollout.to}`]),
-    ...(exceptions === 0
-      ? []
-      : [
-          `${count(exceptions, 'user')} pinned by limpet move${kept.length === 0 ? ' or a link' : ', a link or a page load'}`,
-        ]),
+    ...(exceptions === 0 ? [] : [`${count(exceptions, 'user')} pinned by limpet move, a link or a page load`]),
   ];
 }
