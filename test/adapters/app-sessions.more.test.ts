@@ -34,10 +34,9 @@ async function startApp({
     `const session = require('express-session'), { randomUUID } = require('node:crypto');
     let serial = 0;
     class Database extends session.Store {
-      #rows = new Map();
-      get(id, done) { done(null, JSON.parse(this.#rows.get(id) ?? 'null')); }
-      set(id, data, done) { this.#rows.set(id, JSON.stringify(data)); done(); }
-      destroy(id, done) { this.#rows.delete(id); done(); }
+      get(id, done) { require('node:fs').readFile('row-' + id, (error, text) => done(null, error ? null : JSON.parse(text))); }
+      set(id, data, done) { require('node:fs').writeFile('row-' + id, JSON.stringify(data), done); }
+      destroy(id, done) { require('node:fs').rm('row-' + id, { force: true }, done); }
     }
     const sessions = ${middleware ?? `session({ secret: 'x', resave: false, saveUninitialized: false, ${options} })`};
     require('node:http').createServer((req, res) => sessions(req, res, () => {

@@ -66,6 +66,9 @@ export async function startRedisCluster(): Promise<RedisGroup> {
   const addresses = servers.map(({ port }) => `127.0.0.1:${port}`);
   await run('redis-cli', ['--cluster', 'create', ...addresses, '--cluster-replicas', '1', '--cluster-yes']);
   await replicated(servers.slice(0, 3));
+  // A new master answers CLUSTERDOWN for its first seconds.
+  for (const server of servers)
+    while (!(await ask(server, 'CLUSTER', 'INFO')).includes('cluster_state:ok')) await sleep(50);
   return {
     url: `redis://${addresses.join(',')}?cluster`,
     servers,
