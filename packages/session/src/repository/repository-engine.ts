@@ -153,7 +153,9 @@ export class RepositoryEngine implements Engine {
       if (failed === null) return null;
       // While a Cluster or the Sentinels are being reached, only the connection has the reason.
       const { lastError } = this.troubles;
-      const fault = [lastError?.text ?? '', failed].find(isSetupFault);
+      const faults = [lastError?.text ?? '', failed].filter(isSetupFault);
+      // Another command may have failed first, with a reply that lacks the remedy of the check.
+      const fault = faults.find((text) => text.includes('add ?')) ?? faults[0];
       if (fault !== undefined || lastError !== undefined || performance.now() > untilMs) return fault ?? null;
       await new Promise((resolve) => setTimeout(resolve, checkAgainMs));
     }
