@@ -57,7 +57,7 @@ async function refuseAlike(client: Client, operation: string, path: string): Pro
   expect([operation, ...bodies]).toEqual([operation, 400, 413, 415]);
 }
 
-test('admin API: a real cluster: the answers of docs/openapi.json are given, and are as described', async () => {
+test('admin API: a real cluster: every answer of docs/openapi.json is given, and is as described', async () => {
   const cluster = await startCluster({ nodes: 2, folder: await folderWithPool() });
   const client = new Client(cluster);
   await createUsers(cluster.url, 20);
@@ -128,6 +128,11 @@ test('admin API: a real cluster: the answers of docs/openapi.json are given, and
   expect([await act('undrain', 'n1'), (await scale(2)).status]).toEqual([202, 202]);
   await cluster.settled();
 
+  // The last node that serves may be restarted beside a drained node, but not beside a dead one.
+  expect((await runLimpet(['kill', 'n1', '--for', '1h', '--run-dir', cluster.runDir])).code).toBe(0);
+  expect((await client.ask('POST /api/restart')).status).toBe(409);
+  await cluster.settled();
+
   const crowd = await Promise.all(Array.from({ length: 49 }, () => watch(cluster.adminUrl)));
   expect((await client.ask('GET /api/events')).status).toBe(503);
   for (const { end } of crowd) end();
@@ -161,8 +166,7 @@ test('admin API: a real cluster: the answers of docs/openapi.json are given, and
   expect([...kinds]).toEqual(
     expect.arrayContaining(['snapshot', 'death', 'view', 'promotion', 'join', 'drain', 'pause']),
   );
-  // The last node may be restarted beside drained ones, so no command here brings about this refusal.
-  expect(described.unseen).toEqual(['POST /api/restart 409']);
+  expect(described.unseen).toEqual([]);
 });
 
 /** One who watches the events. */
