@@ -3,7 +3,7 @@ import type { Program } from './programs.ts';
 /** One check that `npm run test:all -- <name>` runs alone. */
 export interface Part {
   readonly about: string;
-  /** A line for bash. `$OUT` is a folder for its files. */
+  /** A line for bash. `$OUT` is a folder for its files. The line selects tests by project and folder, never by name. */
   readonly command: string;
   /** The command ends in vitest, whose tests are counted one by one. */
   readonly isVitest?: boolean;
@@ -25,13 +25,8 @@ const project = (name: string, about: string, needs: readonly Program[] = []): P
   needs,
 });
 
-/** Kills under load, and the tests of what hooks into Node's loaders and servers. */
-const onNode = (node: number, more = ''): Part => ({
-  about: `kills, starts and unchanged apps on Node ${node}${more && ', and HTTP in the careful lane'}`,
-  command: `${more && 'LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 '}${vitest} test/failover/failover.test unchanged-app start-launchers test/parity ${more}`,
-  isVitest: true,
-  node,
-});
+/** The folders of the tests that depend on the version of Node, because Limpet hooks into its loaders and servers. */
+const nodeFolders = 'test/node-versions/ test/parity/';
 
 /** What `.ci/run` runs. */
 export const ciParts: Readonly<Record<string, Part>> = {
@@ -45,7 +40,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
   'worker-24': {
     about: "kills on Node 24, and the worker's units, which hook into Node",
-    command: `${vitest} --project unit --project isolated --project cluster packages/worker/ test/failover/`,
+    command: `${vitest} --project unit --project isolated --project cluster packages/worker/ test/node-versions/`,
     isVitest: true,
     node: 24,
   },
@@ -89,12 +84,12 @@ export const otherParts: Readonly<Record<string, Part>> = {
   frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
   careful: {
     about: 'the retries in the careful lane',
-    command: `LIMPET_LANE=careful ${vitest} test/retries`,
+    command: `LIMPET_LANE=careful ${vitest} test/retries/`,
     isVitest: true,
   },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} http2 uploads.long`,
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
     isVitest: true,
   },
   drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
@@ -107,7 +102,22 @@ export const otherParts: Readonly<Record<string, Part>> = {
     probe: 'scripts/checks/test-host.sh probe',
   },
   'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
-  'node-22': onNode(22),
-  'node-24': onNode(24),
-  'node-26': onNode(26, 'test/http apps signals websocket streaming.test test/traffic/tls unsupervised'),
+  'node-22': {
+    about: 'kills, starts and unchanged apps on Node 22',
+    command: `${vitest} ${nodeFolders}`,
+    isVitest: true,
+    node: 22,
+  },
+  'node-24': {
+    about: 'starts and unchanged apps on Node 24, without the tests that test-24 runs',
+    command: `${vitest} --project more --project long ${nodeFolders}`,
+    isVitest: true,
+    node: 24,
+  },
+  'node-26': {
+    about: 'kills, starts and unchanged apps on Node 26, and HTTP in the careful lane',
+    command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} ${nodeFolders} test/http/`,
+    isVitest: true,
+    node: 26,
+  },
 };

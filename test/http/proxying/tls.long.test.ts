@@ -9,19 +9,19 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { fetchOnce } from '../support/client.ts';
+import { fetchOnce } from '../../support/client.ts';
 import {
   endClusters,
   type SpawnedCluster,
   startCluster,
   startClusterForFile,
   temporaryFolder,
-} from '../support/cluster.ts';
-import { runLimpet } from '../support/command.ts';
-import { startedWith } from '../support/processes.ts';
-import { waitUntil } from '../support/wait-until.ts';
+} from '../../support/cluster.ts';
+import { runLimpet } from '../../support/command.ts';
+import { startedWith } from '../../support/processes.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
-const fixture = (name: string): string => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url));
+const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/tls/${name}`, import.meta.url));
 
 let cluster: SpawnedCluster;
 let certificate: string;

@@ -3,12 +3,12 @@ import { fileURLToPath } from 'node:url';
 import { io } from 'socket.io-client';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client } from '../support/client.ts';
-import { startCluster } from '../support/cluster.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { Client } from '../../support/client.ts';
+import { startCluster } from '../../support/cluster.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
-const socketIoApp = fileURLToPath(new URL('../fixtures/socketio-app.mjs', import.meta.url));
-const bareUpgradeApp = fileURLToPath(new URL('../fixtures/bare-upgrade-app.mjs', import.meta.url));
+const socketIoApp = fileURLToPath(new URL('../../fixtures/socketio-app.mjs', import.meta.url));
+const bareUpgradeApp = fileURLToPath(new URL('../../fixtures/bare-upgrade-app.mjs', import.meta.url));
 const handshakeHead = [
   'GET /echo HTTP/1.1',
   'Host: a',
