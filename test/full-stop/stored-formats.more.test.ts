@@ -1,14 +1,27 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Repository } from '@limpet/core';
 import { clockZeroNow } from '@limpet/transport';
 import { Redis } from 'ioredis';
 import { describe, expect, test } from 'vitest';
 import { startMemcached, startRedis } from '../../packages/session/testing/server.ts';
+import { readFormerStore, writeFormerStore } from '../../packages/supervisor/src/session-log/former-store.ts';
+import { loadKeys } from '../../packages/supervisor/src/settings/keys.ts';
 import { forTest } from '../stores/servers.ts';
 import { Client } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
@@ -19,9 +32,9 @@ type Cookies = Readonly<Record<string, string>>;
 type Stored = (...path: string[]) => string;
 
 const storedBy =
-  (commit: string): Stored =>
+  (name: string): Stored =>
   (...path) =>
-    join(fileURLToPath(new URL(`../fixtures/stored-${commit}`, import.meta.url)), ...path);
+    join(fileURLToPath(new URL(`../fixtures/stored-${name}`, import.meta.url)), ...path);
 const readJson = (file: string) => JSON.parse(readFileSync(file, 'utf8'));
 
 /** A project folder with the keys, and with the run directory of this fixture if it has one. */
@@ -61,19 +74,20 @@ function clientOf({ url }: SpawnedCluster, cookies: Cookies): Client {
 }
 
 /** Starts a Redis with the hashes of the fixture, and returns the flags for it. */
-async function restoreRedis(stored: Stored): Promise<string[]> {
+async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: string, url: string]> {
   const { port } = await forTest(startRedis());
   const redis = new Redis(port, '127.0.0.1');
-  for (const [key, fields] of Object.entries<Cookies>(readJson(stored('redis', 'hashes.json')))) {
+  for (const [key, fields] of Object.entries<Cookies>(readJson(stored(name, 'hashes.json')))) {
     for (const [field, value] of Object.entries(fields)) await redis.hset(key, field, Buffer.from(value, 'base64'));
   }
   await redis.quit();
   return ['--store', `redis://127.0.0.1:${port}`];
 }
 
-describe('the sessions that an earlier release has stored', () => {
-  const stored = storedBy('ec1c2bc4');
-
+describe.each([
+  ['0.1.0', storedBy('ec1c2bc4')],
+  ['0.2.0', storedBy('41f231de/own')],
+])('the sessions that Limpet %s has stored', (_, stored) => {
   async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
     const users: { ada: Cookies; destroyed: Cookies; counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
     const ada = clientOf(cluster, users.ada);
@@ -126,8 +140,10 @@ describe('the sessions that an earlier release has stored', () => {
   });
 });
 
-describe('the adopted sessions that an earlier release has stored', () => {
-  const stored = storedBy('6861805b');
+describe.each([
+  ['0.1.0', storedBy('6861805b')],
+  ['0.2.0', storedBy('41f231de/adopted')],
+])('the adopted sessions that Limpet %s has stored', (_, stored) => {
   const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
 
   test.each(['saved', 'killed', 'redis'])('open whole, and can be changed and ended: %s', async (name) => {
@@ -153,5 +169,66 @@ describe('the adopted sessions that an earlier release has stored', () => {
     }
     const record = await new Client(cluster.url).get('/admin/store/get?sid=record-507f1f77bcf86cd799439011');
     expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
+  });
+});
+
+describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {
+  const stored = storedBy('41f231de/stores');
+  const app = fileURLToPath(new URL('../fixtures/stores-app.cjs', import.meta.url));
+
+  /** Expects that the users with these names, and no others, are signed in at each store, and at no other store. */
+  async function expectUsers(cluster: SpawnedCluster, name: string, expected: readonly string[]): Promise<void> {
+    const stores: Record<string, Record<string, Cookies>> = readJson(stored(name, 'cookies.json'));
+    const askAt = async (store: string, users: Record<string, Cookies> = {}): Promise<string[]> => {
+      const responses = Object.values(users).map((cookies) => clientOf(cluster, cookies).get(`/${store}/me`));
+      return (await Promise.all(responses)).map(({ body }) => body).filter((user) => user !== 'nobody');
+    };
+    // Both shops use the same cookie name and the same secret.
+    expect(await askAt('shops/b', stores['shops/a'])).toEqual([]);
+    for (const [store, users] of Object.entries(stores)) {
+      expect([store, await askAt(store, users)]).toEqual([store, expected]);
+      if (store === 'own') continue;
+      const listed = (await new Client(cluster.url).get(`/${store}/all`)).json();
+      expect([store, Object.values(listed).sort()]).toEqual([store, expected]);
+    }
+  }
+
+  /** Checks that the encrypted URL in `former-store.json` opens, and replaces it by that of the test's Redis. */
+  function replaceFormerUrl(folder: string, url: string): void {
+    const file = join(folder, '.limpet', 'former-store.json');
+    const { macKeys } = loadKeys(null, join(folder, '.limpet', 'keys'));
+    const fields = readJson(file);
+    expect(readFormerStore(file, macKeys)?.repository.reveal()).toBe('redis://127.0.0.1:24710');
+    writeFormerStore(file, { repository: Repository.parse(url) as Repository, newestIn: 'log', copies: {} }, macKeys);
+    writeFileSync(file, JSON.stringify({ ...fields, url: readJson(file).url }));
+  }
+
+  test('open in their own stores, in the release that was deployed and not rolled back', async () => {
+    const folder = folderOf(stored, 'deployed');
+    const wishes = join(folder, '.limpet', 'wishes.json');
+    writeFileSync(wishes, readFileSync(wishes, 'utf8').replaceAll('/srv/shop', folder));
+    for (const release of ['2', '3']) {
+      mkdirSync(join(folder, 'releases', release), { recursive: true });
+      const text = `require(${JSON.stringify(app)}).get('/release', (_, res) => res.send('${release}'));`;
+      writeFileSync(join(folder, 'releases', release, 'app.cjs'), text);
+    }
+    symlinkSync(join(folder, 'releases', '3'), join(folder, 'current'));
+    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 1, flags: ['--keep-deploy'] });
+    expect((await new Client(cluster.url).get('/release')).body).toBe('2');
+    await expectUsers(cluster, 'deployed', ['ann', 'cy']);
+  });
+
+  test('return from the Redis to which the cluster has moved, at a start without that Redis', async () => {
+    const folder = folderOf(stored, 'in-redis');
+    const [, url] = await restoreRedis(stored, 'in-redis');
+    replaceFormerUrl(folder, url);
+    await expectUsers(await startCluster({ folder, app, nodes: 1 }), 'in-redis', ['ann', 'bob', 'cy']);
+  });
+
+  test('move to the Redis that the cluster has left, with the changes and sign-outs that Redis has missed', async () => {
+    const folder = folderOf(stored, 'back-from-redis');
+    const flags = await restoreRedis(stored, 'back-from-redis');
+    replaceFormerUrl(folder, flags[1]);
+    await expectUsers(await startCluster({ folder, app, nodes: 1, flags }), 'back-from-redis', ['anne', 'cy', 'dan']);
   });
 });
