@@ -202,6 +202,19 @@ test('prints only the settings that were made and counts the others, unless all 
   );
 });
 
+test('prints a stickiness without methods as none', () => {
+  writeFileSync(join(folder, 'unsticky.yaml'), 'pools:\n  shop: { stickiness: none, upstream: { n1: http://a } }\n');
+  expect(rowsOf(limpet('check', '--stickiness', 'none').stdout)).toContainEqual(['stickiness', 'none', 'flag']);
+  const rows = rowsOf(limpet('check', '--config', 'unsticky.yaml').stdout);
+  expect(rows).toContainEqual(['pools.shop.stickiness', 'none', 'file']);
+});
+
+test('says in -h which options may be repeated', () => {
+  const entries = limpet('start', '-h').stdout.replace(/\n {3,}/g, ' ');
+  const repeated = entries.match(/(?<=^ {2})--[\w-]+(?= .*May be repeated)/gm);
+  expect(repeated).toEqual(['--env-file', '--trust-proxy', '--upstream', '--preset']);
+});
+
 test('gives --run-dir and --config one line each in -h, and explains them in --help all', () => {
   expect(limpet('stop', '-h').stdout).toMatch(/^ {2}--run-dir .*\n {2}--config .*\n {2}-h, /m);
   expect(limpet('stop', '--help', 'all').stdout).toContain('[LIMPET_RUN_DIR]');

@@ -22,11 +22,12 @@ const allowed = `none, or one or more of ${names.join(', ')}, the first that kno
 /** Reads the methods in order of preference. Each is an object with a `kind`, or a one-line string. */
 function readMethods(written: unknown, folder: string): FieldsResult<readonly Stickiness[]> {
   const ways: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
+  if (ways.length === 0 || (ways.length === 1 && ways[0] === 'none'))
+    return { value: [], problems: [], parts: [{ path: [], text: 'none', origin: null }] };
   const plans: Stickiness[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];
   for (const way of ways) {
-    if (way === 'none' && ways.length === 1) break;
     const written = (isRecord(way) ? way : expandLine(way, 'kind')) ?? {};
     const name = nameValues(written, ['kind']).values.get('kind');
     const given = Object.fromEntries(Object.entries(written).filter(([key]) => nameOf(key, ['kind']) === undefined));

@@ -86,7 +86,8 @@ const titleOf = (name: OptionName): string => `${flagOf(namesOf(name)[0] ?? name
 
 function summarizeOption(name: OptionName): HelpEntry {
   const { reader, byDefault, means } = options[name];
-  return [titleOf(name), shorten(byDefault && !reader.isSwitch ? `${means} Default: ${byDefault}.` : means)];
+  const summary = shorten(byDefault && !reader.isSwitch ? `${means} Default: ${byDefault}.` : means);
+  return [titleOf(name), reader.repeatable ? `${summary} May be repeated.` : summary];
 }
 
 function describeOption(name: OptionName): HelpEntry {
