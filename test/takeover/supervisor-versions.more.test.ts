@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { fetchOnce } from '../support/client.ts';
 import { counterApp, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers } from '../support/load/load.ts';
+import { operate } from '../support/operate.ts';
 import { eventOf, killSupervisor, startAgain } from '../support/takeover.ts';
 import { countOf, versionsSeen } from '../support/versions.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -33,4 +35,16 @@ test('supervisor killed while the nodes of a replaced version end: nobody goes b
   // Its supervisor was gone, so it could not say that all is well.
   expect((await deploy).code).toBe(1);
   expect((await second.status()).versions.map(({ name }) => name)).toEqual(['v2']);
+});
+
+test("counts no request of a node's earlier version for its next version, after the supervisor was replaced", async () => {
+  const first = await startCluster({ nodes: 1 });
+  await createUsers(first.url, 20);
+  await operate(first, 'deploy', counterApp, '--over', '0s');
+  await killSupervisor(first);
+  const second = await startAgain(first, { nodes: 1 });
+  await operate(second, 'deploy', counterApp, '--over', '0s');
+  await fetchOnce(second.url);
+  const version = await waitUntil(async () => (await second.status()).versions.find(({ requests }) => requests > 0));
+  expect(version).toMatchObject({ name: 'v3', nodes: ['n1'], requests: 1 });
 });

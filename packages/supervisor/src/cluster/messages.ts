@@ -168,6 +168,7 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
     case 'traffic': {
       const before = cluster.figures.balancerRequests(peer.name);
       cluster.figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
+      cluster.versionTotals.skipInherited(peer.name, peer.incarnation, message.nodes);
       stepMembership(cluster, { kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
       cluster.balancers.refusals.record(message.refusals);
       cluster.rebalancer.recordUserLoad(peer.name, message.users);

@@ -112,21 +112,22 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
   resumeOperations(cluster);
   claimSessionLog(cluster);
   // The new options are recorded once all workers that were started with the old ones have ended.
-  const { inEffect } = cluster;
   void Promise.all(workers.processes.map(({ ended }) => ended)).then(() => {
-    if (cluster.phase === 'ready') writeOptions(cluster.run.options, inEffect, cluster.warn);
+    if (cluster.phase === 'ready') writeOptions(cluster.run.options, cluster.inEffect, cluster.warn);
   });
 }
 
 function register(
-  { workers, balancers, port, health }: ClusterContext,
+  { workers, balancers, port, health, versionTotals }: ClusterContext,
   running: RunningChild,
   view: View | null,
 ): void {
   const { name, role, incarnation } = running.entry;
   const node = parseNodeId(name);
-  if (role === 'balancer') balancers.inherit(running);
-  else if (role === 'holder') port.attachHolder(running);
+  if (role === 'balancer') {
+    balancers.inherit(running);
+    versionTotals.inheritBalancer(name, incarnation);
+  } else if (role === 'holder') port.attachHolder(running);
   else if (node !== null) {
     const member = view !== null && hasMember(view, node, incarnation) ? (view.members[node] ?? null) : null;
     workers.inherit(node, running, member);

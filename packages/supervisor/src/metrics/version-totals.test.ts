@@ -16,7 +16,7 @@ function totalsOf() {
     totals.sample([slot('n1', 'v1'), slot('n2', second)] as unknown as NodeSlot[], nowMs);
   return { totals, counted, look };
 }
-const slot = (id: string, name: string) => ({ id, version: { name } });
+const slot = (id: string, name: string, everReady = true) => ({ id, version: { name }, restarts: { everReady } });
 
 test('counts requests for the version that the node ran when they came', () => {
   const { totals, counted, look } = totalsOf();
@@ -28,6 +28,26 @@ test('counts requests for the version that the node ran when they came', () => {
   expect(totals.of('v3')).toMatchObject({ requests: 20, errors: 0, latencyMs: { p50: 0.25 } });
   expect(totals.of('v1')).toEqual({ requests: 0, errors: 0, latencyMs: null });
 });
+
+test.each([
+  ['that still runs', false, 30],
+  ['that was removed', true, 0],
+])(
+  'counts no late report of an ended node for the next node of that name, with a version %s',
+  (_, isRemoved, total) => {
+    const { totals, counted, look } = totalsOf();
+    counted.n2 = { requests: 10, errors: 0 };
+    look('v2', 0);
+    totals.sample([], 250);
+    if (isRemoved) totals.forget('v2');
+    counted.n2 = { requests: 30, errors: 20 };
+    totals.sample([slot('n2', 'v3', false)] as unknown as NodeSlot[], 500);
+    counted.n2 = { requests: 31, errors: 20 };
+    look('v3', 750);
+    expect(totals.of('v3')).toMatchObject({ requests: 1, errors: 0 });
+    expect(totals.of('v2').requests).toBe(total);
+  },
+);
 
 test('fails a version only for many recent errors above its limit', () => {
   const { totals, counted, look } = totalsOf();

@@ -1,4 +1,6 @@
-import { type NodeTraffic, quantile, type TrafficFigures } from './traffic.ts';
+import type { NodeCounters } from '@limpet/core';
+import type { NodeSlot } from '../processes/slot.ts';
+import { type NodeTraffic, quantile, type TrafficFigures, trafficOf } from './traffic.ts';
 
 type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
 
@@ -20,6 +22,10 @@ const nothing: VersionCounters = { requests: 0, errors: 0, buckets: [] };
 export class VersionTotals {
   readonly #figures: TrafficFigures;
   readonly #before = new Map<string, VersionCounters>();
+  /** For each node name, the version that has served under it last. */
+  readonly #owners = new Map<string, string>();
+  /** The inherited balancers that have not reported yet, with their incarnations. */
+  readonly #inherited = new Map<string, number>();
   readonly #totals = new Map<string, VersionCounters>();
   /** Totals of the last seconds, the oldest first. */
   readonly #marks = new Map<string, { readonly at: number; readonly total: VersionCounters }[]>();
@@ -28,15 +34,31 @@ export class VersionTotals {
     this.#figures = figures;
   }
 
-  sample(
-    slots: readonly { readonly id: string; readonly version: { readonly name: string } }[],
-    nowMs = performance.now(),
-  ): void {
-    for (const { id, version } of slots) {
+  /** Call for a balancer of an earlier supervisor. */
+  inheritBalancer(name: string, incarnation: number): void {
+    this.#inherited.set(name, incarnation);
+  }
+
+  /** Call for each report of a balancer. The first report of an inherited one counts for no version, because it covers earlier ones too. */
+  skipInherited(balancer: string, incarnation: number, report: readonly NodeCounters[]): void {
+    if (this.#inherited.get(balancer) !== incarnation) return;
+    this.#inherited.delete(balancer);
+    for (const counters of report) {
+      const { node } = counters;
+      if (node !== null)
+        this.#before.set(node, addVersionCounters(this.#before.get(node) ?? nothing, trafficOf(counters)));
+    }
+  }
+
+  sample(slots: readonly Pick<NodeSlot, 'id' | 'version' | 'restarts'>[], nowMs = performance.now()): void {
+    // A balancer may report a node's last requests after the node has ended. So its name changes owner only when the next node can serve.
+    for (const { id, version, restarts } of slots) if (restarts.everReady) this.#owners.set(id, version.name);
+    for (const id of new Set([...this.#owners.keys(), ...slots.map(({ id }) => id)])) {
       const now = this.#figures.nodeTraffic(id);
       const grown = minus(now, this.#before.get(id) ?? nothing);
       this.#before.set(id, now);
-      this.#totals.set(version.name, addVersionCounters(this.#totals.get(version.name) ?? nothing, grown));
+      const owner = this.#owners.get(id);
+      if (owner !== undefined) this.#totals.set(owner, addVersionCounters(this.#totals.get(owner) ?? nothing, grown));
     }
     for (const [name, total] of this.#totals) {
       const marks = (this.#marks.get(name) ?? []).filter(({ at }) => at > nowMs - windowMs);
@@ -61,6 +83,7 @@ export class VersionTotals {
   forget(name: string): void {
     this.#totals.delete(name);
     this.#marks.delete(name);
+    for (const [node, owner] of this.#owners) if (owner === name) this.#owners.delete(node);
   }
 }
 
