@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** `/open` never ends, and `/loop` blocks its worker for ever. */
@@ -76,4 +77,27 @@ test('says what it waits for when the app does not listen', async () => {
   const { cluster } = await startWatching('setInterval(() => {}, 1000)', false);
   await waitUntil(() => cluster.output().includes('Limpet waits until it calls listen(process.env.PORT)'));
   expect(cluster.events.filter(({ event }) => event === 'start-failed')).toEqual([]);
+});
+
+test('reports no change of the app that it has applied already, when only .env is saved', async () => {
+  const { cluster, save } = await startWatching(appOf('first'));
+  save(appOf('second'));
+  await waitUntil(() => restarts(cluster) === 2);
+  writeFileSync(join(cluster.folder, '.env'), 'COLOUR=red');
+  const reloaded = await waitUntil(() => cluster.events.find(({ event }) => event === 'reloaded'));
+  expect(reloaded).toMatchObject({ differences: [] });
+});
+
+test('finds nothing to reload after a restart or a deploy has applied a change of the app', async () => {
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'app.cjs'), appOf('first'));
+  const cluster = await startCluster({ folder, app: 'app.cjs', nodes: 1 });
+  for (const command of [
+    ['restart', '--rolling'],
+    ['deploy', 'app.cjs', '--over', '0s'],
+  ]) {
+    writeFileSync(join(folder, 'app.cjs'), appOf(command.join(' ')));
+    await operate(cluster, ...command);
+    expect(await operate(cluster, 'reload')).toContain('nothing has changed');
+  }
 });

@@ -5,6 +5,7 @@ import { stopProcesses } from '../processes/running-child.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import { retireLogs } from '../session-log/log-folder.ts';
 import { type DesiredState, freeNodes, nodesOf } from '../settings/desired-state.ts';
+import { recordAppFile, writeOptions } from '../settings/recorded-options.ts';
 import { resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { dismissWorker, reportOperation, stepMembership } from './view-change.ts';
@@ -113,8 +114,18 @@ export function restartNodes(cluster: ClusterContext, name: string | null, drain
     }
   }
   desired.change({ restarts: [...queue.values()] });
+  if (name === null) markAppApplied(cluster);
   const refused = advanceRestarts(cluster);
   if (refused !== null) throw new LimpetError('LIMPET_LAST_NODE', { node: refused });
+}
+
+/** Call when all workers begin to be replaced. The new ones read the app's file as it is now, so a later reload has no change to apply. */
+export function markAppApplied(cluster: ClusterContext): void {
+  const { options, inEffect, run, warn } = cluster;
+  const app = options.app && recordAppFile(options.app);
+  if (app === null || app === inEffect.app) return;
+  cluster.inEffect = { ...inEffect, app };
+  writeOptions(run.options, cluster.inEffect, warn);
 }
 
 /** Goes on with the restarts: one node at a time, the next when the view is settled. Returns a node whose restart was refused, or null. */

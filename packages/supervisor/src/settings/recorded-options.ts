@@ -55,8 +55,10 @@ function digestOfFile(path: string): string {
   }
 }
 
+export const recordAppFile = ({ file }: AppOptions): string => `${file} (${digestOfFile(file)})`;
+
 const recordApp = (app: AppOptions): RecordedOptions => ({
-  app: `${app.file} (${digestOfFile(app.file)})`,
+  app: recordAppFile(app),
   arguments: app.args,
   nodeArgs: app.nodeArgs,
   environment: digest(JSON.stringify(Object.entries(app.env).sort())),

@@ -4,7 +4,7 @@ import { type AppProgram, type AppVersion, freeNodes, nodesOf, versionsMax } fro
 import { releaseVersionSlot } from '../../settings/kept-versions.ts';
 import { nextVersionSlot } from '../../settings/rollout.ts';
 import type { ClusterContext } from '../context.ts';
-import { assertApp, clusterNodesMax, setNodes } from '../operations.ts';
+import { assertApp, clusterNodesMax, markAppApplied, setNodes } from '../operations.ts';
 import { publishPlacement } from '../placement.ts';
 import { welcomeBalancers } from '../welcome.ts';
 import { advanceMove, rollBack } from './rollout-move.ts';
@@ -30,6 +30,7 @@ export function deploy(cluster: ClusterContext, fresh: NewVersion, overMs: numbe
   const { name: from } = cluster.desired.main;
   const course = { from, to: version.name, overMs, sinceMs: null, part: 0 };
   beginRollout(cluster, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
+  markAppApplied(cluster);
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
   return version;
 }
