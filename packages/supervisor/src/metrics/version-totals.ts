@@ -1,5 +1,4 @@
 import type { NodeCounters } from '@limpet/core';
-import type { NodeSlot } from '../processes/slot.ts';
 import { type NodeTraffic, quantile, type TrafficFigures, trafficOf } from './traffic.ts';
 
 type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
@@ -10,6 +9,12 @@ export interface VersionFigures {
   /** Responses with status 500 and above. */
   readonly errors: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number } | null;
+}
+
+interface SampledNode {
+  readonly id: string;
+  readonly version: { readonly name: string };
+  readonly restarts: { readonly everReady: boolean };
 }
 
 /** A version's error rate is judged over this time, and only with at least `requestsMin` requests. */
@@ -50,7 +55,7 @@ export class VersionTotals {
     }
   }
 
-  sample(slots: readonly Pick<NodeSlot, 'id' | 'version' | 'restarts'>[], nowMs = performance.now()): void {
+  sample(slots: readonly SampledNode[], nowMs = performance.now()): void {
     // A balancer may report a node's last requests after the node has ended. So its name changes owner only when the next node can serve.
     for (const { id, version, restarts } of slots) if (restarts.everReady) this.#owners.set(id, version.name);
     for (const id of new Set([...this.#owners.keys(), ...slots.map(({ id }) => id)])) {
