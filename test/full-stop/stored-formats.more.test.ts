@@ -174,7 +174,7 @@ describe.each([
 
 describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {
   const stored = storedBy('41f231de/stores');
-  const app = fileURLToPath(new URL('../fixtures/stores-app.cjs', import.meta.url));
+  const app = fileURLToPath(new URL('../apps/sessions/several-stores.cjs', import.meta.url));
 
   /** Expects that the users with these names, and no others, are signed in at each store, and at no other store. */
   async function expectUsers(cluster: SpawnedCluster, name: string, expected: readonly string[]): Promise<void> {
@@ -205,8 +205,8 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
 
   test('open in their own stores, in the release that was deployed and not rolled back', async () => {
     const folder = folderOf(stored, 'deployed');
-    const wishes = join(folder, '.limpet', 'wishes.json');
-    writeFileSync(wishes, readFileSync(wishes, 'utf8').replaceAll('/srv/shop', folder));
+    const desiredFile = join(folder, '.limpet', 'wishes.json');
+    writeFileSync(desiredFile, readFileSync(desiredFile, 'utf8').replaceAll('/srv/shop', folder));
     for (const release of ['2', '3']) {
       mkdirSync(join(folder, 'releases', release), { recursive: true });
       const text = `require(${JSON.stringify(app)}).get('/release', (_, res) => res.send('${release}'));`;
