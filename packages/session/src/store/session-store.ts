@@ -6,7 +6,7 @@ import { warnUncaught } from '../middleware/refusal.ts';
 import { assertReadable, isReadable } from '../request/hidden-attributes.ts';
 import { type CurrentExchange, currentExchange, trackExchanges } from '../runtime/runtime.ts';
 import { advanceBase, type Base, baseOf, markRead, readOf, setBase } from './base.ts';
-import { type Caller, CallOrder, finishInOrder, type Pending, type StoreCallback } from './call-order.ts';
+import { andThen, type Caller, CallOrder, finishInOrder, type Pending, type StoreCallback } from './call-order.ts';
 import { type WantedExpiry, wantExpiry } from './expiry.ts';
 import { type SharedSession, SharedValues } from './shared-values.ts';
 import {
@@ -36,6 +36,11 @@ const storedObjectsMax = 8;
 
 const none: readonly never[] = [];
 const atOnce = (callback: () => void): void => callback();
+
+type Lookup = () => Pending<StoredSession | null>;
+
+const withFallback = (read: Lookup, fallback: Lookup | undefined): Lookup =>
+  fallback === undefined ? read : () => andThen(read(), (session) => session ?? fallback());
 
 type SetOptions = Partial<Pick<StoreWrite, 'generation' | 'skipped'>>;
 
@@ -80,20 +85,25 @@ export class SessionStore implements RequestStore {
     return null;
   }
 
-  /** Calls back with the session, or with null if there is none: unknown, ended or expired. It prolongs nothing. */
-  get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+  /**
+   * Calls back with the session, or with null if there is none: unknown, ended or expired. It prolongs nothing. `fallback` looks for a session
+   * that Limpet does not have, and later calls wait for it.
+   */
+  get(sid: string, callback: StoreCallback<StoredSession | null>, fallback?: Lookup): void {
     const request = this.#requestOf(null);
     const id = this.#idOf(sid, request);
     for (const object of (id && this.#shared?.peek(id)?.stored) || []) object.save();
-    if (id === null) this.#call(request, () => null, callback);
-    else if (request?.owner && request.current === null && !request.isSending) this.#open(request, id, sid, callback);
+    if (id === null) this.#call(request, () => fallback?.() ?? null, callback);
+    else if (request?.owner && request.current === null && !request.isSending)
+      this.#open(request, id, sid, callback, fallback);
     else {
-      const read = (): Pending<StoredSession | null> =>
+      const read: Lookup = () =>
         this.commits.read(id, request?.ownOf(id) ?? null, (handle) => {
           assertReadable(handle);
           return handle && this.#show(handle, sid, request);
         });
-      this.#call(request, () => this.#onSession(request, id, read), this.#watching(request, callback));
+      const call: Lookup = () => this.#onSession(request, id, withFallback(read, fallback));
+      this.#call(request, call, this.#watching(request, callback));
     }
   }
 
@@ -221,16 +231,23 @@ export class SessionStore implements RequestStore {
   // ——— Reading ———
 
   /** As a memory store does, it lets the other requests of this turn arrive first ("Requests of a store run in three batches" in DESIGN.md). */
-  #open(request: StoreRequest, id: SessionId, sid: string, callback: StoreCallback<StoredSession | null>): void {
+  #open(
+    request: StoreRequest,
+    id: SessionId,
+    sid: string,
+    callback: StoreCallback<StoredSession | null>,
+    fallback: Lookup | undefined,
+  ): void {
     const own = request.begin(id, sid, false);
-    const read = (): Pending<StoredSession | null> =>
+    const read: Lookup = () =>
       this.commits.read(id, own, (handle) => (handle && isReadable(handle) ? this.#show(handle, sid, request) : null));
     const opened: StoreCallback<StoredSession | null> = (error, session) => {
       // Nothing has run, so the balancer may retry the request on another node.
       if (error) request.failed(null, unloadedBy(error), true);
       callback(error, session);
     };
-    this.rules.defer(() => this.#call(request, () => this.#onSession(request, id, read), opened, atOnce));
+    const call: Lookup = () => this.#onSession(request, id, withFallback(read, fallback));
+    this.rules.defer(() => this.#call(request, call, opened, atOnce));
   }
 
   #show(handle: SessionHandle, sid: string, request: StoreRequest | null): StoredSession {

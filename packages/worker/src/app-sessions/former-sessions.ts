@@ -103,21 +103,29 @@ export class FormerSessions implements SessionCalls {
 
   get(sid: string, callback: StoreCallback<StoredSession | null>): void {
     const use = this.#use;
-    const fromKey = (otherwise: () => void): void =>
+    if (use === 'ignore' || !this.#mayHave(sid)) this.#sessions.get(sid, callback);
+    // A move deletes the key last, so in this order no session is missed.
+    else if (use === 'share')
       this.#run(
         () => this.#find(sid),
         callback,
-        (found) => (found === null ? otherwise() : callback(null, found.session)),
+        (found) => (found === null ? this.#sessions.get(sid, callback) : callback(null, found.session)),
       );
-    if (use === 'ignore' || !this.#mayHave(sid)) this.#sessions.get(sid, callback);
-    // A move deletes the key last, so in this order no session is missed.
-    else if (use === 'share') fromKey(() => this.#sessions.get(sid, callback));
     // `takeOver` moves the session, unless Limpet learns meanwhile that the keys are shared.
     else
-      this.#sessions.get(sid, (error, session) => {
-        if (error || session !== null || this.#isCached(sid) || this.#use === 'move') callback(error, session);
-        else fromKey(() => callback(null, null));
-      });
+      this.#sessions.get(sid, callback, () =>
+        this.#isCached(sid) || this.#use === 'move' ? null : this.#readKey(sid),
+      );
+  }
+
+  #readKey(sid: string): Promise<StoredSession | null> {
+    return new Promise((resolve, reject) =>
+      this.#run(
+        () => this.#find(sid),
+        reject,
+        (found) => resolve(found?.session ?? null),
+      ),
+    );
   }
 
   set(...[sid, session, callback, options]: Parameters<SessionStore['set']>): void {
