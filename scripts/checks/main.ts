@@ -9,8 +9,8 @@ import type { JsonTestResults } from 'vitest/reporters';
 import { ciParts, otherParts, type Part } from './parts.ts';
 import { findMissing, findNode, installPrograms } from './programs.ts';
 
-/** Several times what the longest part takes: the limit ends what hangs, not what is slow. */
-const partMsMax = 40 * 60_000;
+/** The limit ends what hangs, not what is slow: on a busy machine, a part in the background gets time only when the others have ended. */
+const partMsMax = 3 * 60 * 60_000;
 /** This many lines of a test's error are repeated, so that the end of the output shows what went wrong. */
 const errorLinesMax = 12;
 const out = resolve('.ci/out');
