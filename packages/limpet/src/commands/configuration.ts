@@ -132,7 +132,7 @@ export const reload = clientCommand({
   usage: 'reload [options]',
   summary: 'reloads the configuration of the running cluster',
   about:
-    'The cluster rereads its configuration and environment files and applies the changes without closing a connection, at once or by a rolling restart. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. For changed code, use `limpet restart --rolling`.',
+    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. No request fails, but a rolling restart makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. For changed code, use `limpet restart --rolling`.',
   examples: [
     ['limpet reload', 'after a change of limpet.config.json'],
     ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],
