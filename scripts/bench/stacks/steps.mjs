@@ -8,10 +8,15 @@ import { cpuOf, percentile, printTable } from '../cluster.mjs';
 import { createLoad } from '../write-load.mjs';
 import { copyBuild, ownClone, startLimpet } from './setups.mjs';
 
-const [nodes, users, rounds] = [process.env.NODES ?? 2, process.env.USERS ?? 1_000, process.env.ROUNDS ?? 21].map(
+const [nodes, users, rounds] = [process.env.NODES ?? 2, process.env.USERS ?? 1_000, process.env.ROUNDS ?? 150].map(
   Number,
 );
-const [requests, connections] = [1_000, Math.min(32, users)];
+const connections = Math.min(32, users);
+
+/** The machine's speed drifts, so the rounds of a pair must be close together. */
+const shortRounds = { requests: 256, pairs: rounds, settleMs: 2 };
+/** For a step that a timer runs: a round spans several of its turns, and the work that the last round has put off is done before it. */
+const longRounds = { requests: 2_000, pairs: Math.ceil(rounds / 5), settleMs: 300 };
 
 /** For each step: the processes that take it, a piece of the bundle, and what replaces that piece. `$off` is true while the step is off. */
 const steps = {
@@ -32,7 +37,9 @@ const steps = {
     'workers',
     '#readLogs(startMs, isExtra, isUrgent) {',
     '$& if ($off) return true;',
+    longRounds,
   ],
+  'nothing, to show the noise': ['workers', 'get hasOnlyRead() {', '$& if ($off) void 0;'],
   'shortcut: a read does not take the way of a write': ['workers', 'this.#recordUse(', '!$off && $&'],
   'shortcut: the responses to reads leave together': [
     'workers',
@@ -56,7 +63,7 @@ const steps = {
 /** Returns the function that switches one step off, or with null all on. */
 function addSwitches(build) {
   const [bundle, switchFile] = [join(build, 'packages/limpet/bundle'), join(build, 'step')];
-  const readSwitch = `globalThis.limpetSteps ??= (setInterval(() => { limpetSteps.off = Number(process.getBuiltinModule('fs').readFileSync(${JSON.stringify(switchFile)})); }, 20).unref(), { off: -1 });\n`;
+  const readSwitch = `globalThis.limpetSteps ??= ((fs, file) => (fs.watch(file, () => { limpetSteps.off = Number(fs.readFileSync(file)); }).unref(), { off: -1 }))(process.getBuiltinModule('fs'), ${JSON.stringify(switchFile)});\n`;
   const missing = new Set(Object.keys(steps));
   for (const file of readdirSync(bundle).filter((name) => name.endsWith('.js'))) {
     const original = readFileSync(join(bundle, file), 'utf8');
@@ -69,47 +76,50 @@ function addSwitches(build) {
   }
   if (missing.size > 0)
     throw new Error(`the build has changed, so these steps cannot be found: ${[...missing].join(', ')}`);
-  return (name) => writeFileSync(switchFile, String(Object.keys(steps).indexOf(name)));
+  writeFileSync(switchFile, '-1');
+  // In place, so that no process reads an empty file.
+  return (name) => writeFileSync(switchFile, String(Object.keys(steps).indexOf(name)).padStart(2), { flag: 'r+' });
+}
+
+/** The lower end of the median's 95 % confidence interval, the median, and the upper end. They hold for any distribution. */
+function medianWithInterval(values) {
+  const margin = Math.min(0.49, 0.98 / Math.sqrt(values.length));
+  return [0.5 - margin, 0.5, 0.5 + margin].map((share) => percentile(values, share));
 }
 
 export async function benchSteps() {
   const build = copyBuild(ownClone);
   const switchOff = addSwitches(build);
-  switchOff(null);
   const setup = await startLimpet({ SESSIONS: 'memory' }, { build, nodes });
   const load = createLoad(setup, users);
   /** The processor time of a request in those processes, in microseconds. */
-  const measure = async (where, name) => {
+  const measure = async (where, name, { requests, settleMs }) => {
     switchOff(name);
-    await sleep(40);
-    // Work that the last round has put off is done here.
-    await load.run(requests / 5, connections, 10);
+    await sleep(settleMs);
     const spent = () => setup[where].reduce((sum, pid) => sum + cpuOf(pid), 0);
     const before = spent();
     await load.run(requests, connections, 10);
     return (spent() - before) / requests;
   };
   try {
-    await load.run(15_000 * nodes, connections, 2);
+    await load.run(30_000 + 5_000 * nodes, connections, 2);
     const rows = [];
-    for (const [name, [where]] of Object.entries(steps)) {
+    for (const [name, [where, , , plan = shortRounds]] of Object.entries(steps)) {
       if (!new RegExp(process.env.STEPS ?? '').test(name)) continue;
       const pairs = [];
       // The first pairs only let V8 compile the other branch.
-      for (let round = -4; round < rounds; round += 1)
-        pairs[round] = [await measure(where, null), await measure(where, name)];
-      const costs = pairs.map(([on, off]) => on - off);
-      const [low, median, high] = [0.25, 0.5, 0.75].map((share) => percentile(costs, share).toFixed(1));
-      const whole = percentile(
-        pairs.map(([on]) => on),
-        0.5,
-      ).toFixed(0);
-      rows.push([
-        name,
-        `${median.padStart(6)} µs of ${whole} in the ${where === 'front' ? 'balancer' : where} (quartiles ${low} and ${high})`,
-      ]);
+      for (let round = -Math.ceil(plan.pairs / 10); round < plan.pairs; round += 1) {
+        const pair = {};
+        for (const side of round % 2 === 0 ? ['on', 'off'] : ['off', 'on'])
+          pair[side] = await measure(where, side === 'on' ? null : name, plan);
+        if (round >= 0) pairs.push(pair);
+      }
+      const [low, median, high] = medianWithInterval(pairs.map(({ on, off }) => on - off)).map((us) => us.toFixed(1));
+      const [, whole] = medianWithInterval(pairs.map(({ on }) => on));
+      const processes = where === 'front' ? 'balancer' : where;
+      rows.push([name, `${median.padStart(6)} µs (${low} to ${high}) of ${whole.toFixed(0)} in the ${processes}`]);
     }
-    const how = `Node ${process.version}, ${nodes} nodes, ${users} users, one write in ten, medians of ${rounds} pairs of rounds`;
+    const how = `Node ${process.version}, ${nodes} nodes, ${users} users, one write in ten, medians with their 95 % confidence intervals`;
     printTable(`what a step adds to a request; a shortcut that pays is negative. ${how}`, rows);
   } finally {
     load.close();
