@@ -99,7 +99,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         byDefault: 'lax',
         means: 'SameSite attribute of the cookie.',
         effect:
-          "With `none`, the cookie is also Partitioned, so that it works in frames of other sites; this needs TLS. Unless you choose `strict`, Limpet copies SameSite=None and Partitioned from the upstream's cookies.",
+          "With `none`, the cookie is also Partitioned, so that it works in frames of other sites. Unless you choose `strict`, Limpet copies SameSite=None and Partitioned from the upstream's cookies. The cookie gets these two attributes only over TLS, and only while `secure` is on.",
       },
     },
     ({ cookie, life, sliding, secure, sameSite }) => ({
