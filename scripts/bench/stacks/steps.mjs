@@ -27,11 +27,16 @@ const steps = {
     'if (!$off && gate.missingBytes > 0)',
   ],
   'entering the async context again': ['workers', 'exchanges.runStores(', 'if ($off) this.#callApp(); else $&'],
-  'holding the response in the gate': ['workers', 'else if (gated.participant === null ||', '$& $off ||'],
+  'holding the response in the gate, to leave with others': [
+    'workers',
+    'else if (gated.participant === null ||',
+    '$& $off ||',
+  ],
   'recording the use of a session that was only read': [
     'workers',
     'request !== null && this.#recordUse(',
-    '$off || $&',
+    // Without the mark, the response would not leave together with others, and that would be measured instead.
+    '($off && request?.current && (request.current.isUsed = true)) || $&',
   ],
   "reading the other workers' logs": [
     'workers',
