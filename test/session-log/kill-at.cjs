@@ -14,8 +14,10 @@ const methods = {
 };
 let method;
 
+const isOnStack = (name) => new Error().stack.includes(`${name} `);
+
 function isMoment() {
-  if (method === undefined || !new Error().stack.includes(`${method} `)) return false;
+  if (method === undefined || !isOnStack(method)) return false;
   method = undefined;
   try {
     unlinkSync(process.env.KILL_AT);
@@ -25,9 +27,10 @@ function isMoment() {
   }
 }
 
-Error.stackTraceLimit = 20;
+Error.stackTraceLimit = 21;
 fs.writeSync = (...given) => {
-  if (given.length === 5 && isMoment()) {
+  // The first write of a commit can be the head of a new segment, which is no record.
+  if (given.length === 5 && (method !== methods.append || isOnStack('.append')) && isMoment()) {
     writeSync(...given.with(3, given[3] >> 1));
     process.kill(process.pid, 'SIGKILL');
   }

@@ -146,6 +146,8 @@ export class Reclamation {
 
   /** Deletes a whole log. */
   delete(log: FollowedLog): void {
+    // An emptied file no longer shows that its last write was torn.
+    log.isTorn ||= log.reader?.hasTail === true;
     this.#whenDurable(() => {
       log.segments.deleteAll();
       log.isObsolete = true;

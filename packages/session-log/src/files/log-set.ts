@@ -208,7 +208,7 @@ export class LogSet {
   tidy(hasEnded: (name: string) => boolean, isMember: (name: string) => boolean): void {
     for (const log of this.#logs.values()) {
       if (log.reader === null || isMember(log.name)) continue;
-      log.isTorn = hasEnded(log.name) && log.reader.hasTail;
+      log.isTorn ||= hasEnded(log.name) && log.reader.hasTail;
       if (log.sessions + log.tombstones > 0 || this.#listed.includes(log.name)) continue;
       this.#close(log);
       this.#damaged += damageOf(log);

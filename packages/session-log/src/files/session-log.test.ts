@@ -107,6 +107,21 @@ describe('a damaged log', () => {
     }
   });
 
+  test.each([
+    ['before', false],
+    ['after', true],
+  ])('counts a torn record whose log is deleted %s the check of every second', (_, isChecked) => {
+    const { folder, file } = written();
+    writeFileSync(file, readFileSync(file).subarray(0, -1));
+    const reader = new TestLogOwner(folder, 'n9.1');
+    reader.readAllLogs();
+    if (isChecked) reader.log.maintenance.closeEndedLogs(() => true);
+    reader.log.maintenance.deleteLog('n1.1');
+    reader.readAllLogs();
+    reader.log.maintenance.closeEndedLogs(() => true);
+    expect(reader.log.damaged).toBe(1);
+  });
+
   test('loses and counts at most one record when any byte is changed', () => {
     const { folder, ids, file } = written();
     const whole = readFileSync(file);
