@@ -2,6 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { expect } from 'vitest';
@@ -16,6 +17,8 @@ export interface Site {
   readonly url: string;
   /** Kills a worker, and resolves when it is back. */
   readonly kill?: () => Promise<void>;
+  /** For how long a user's worker may miss a change that somebody else has made to the session (docs/stores.md). */
+  readonly staleMs?: number;
 }
 
 export async function startUnderNode(): Promise<Site & { stop(): void }> {
@@ -32,6 +35,11 @@ interface User {
   sid: string;
   socket: WebSocket | null;
 }
+
+/** An end does not count: it takes effect everywhere at once. */
+const changesAnotherUser = (step: Step): boolean =>
+  step.by !== 'kill' &&
+  step.operations.some(({ key, call }) => key?.startsWith('user-') && call !== 'get' && call !== 'destroy');
 
 let programCount = 0;
 
@@ -82,6 +90,7 @@ class ProgramRun {
     } else if (step.by === 'slow request') await this.#slow(step);
     else if (step.by === 'socket') this.#seen.push(await this.#overSocket(step));
     else this.#seen.push(await this.#request(step));
+    if (this.#site.staleMs !== undefined && changesAnotherUser(step)) await sleep(this.#site.staleMs);
   }
 
   async #request(step: Acting, pause?: string): Promise<unknown> {

@@ -32,7 +32,8 @@ describe.each(['the session log', 'Redis'])('an adopted store on three nodes, in
       await cluster.kill(`n${(kills % 3) + 1}`);
       await cluster.settled();
     };
-    await fc.assert(isSameAsUnderNode(kind, underNode, { url: cluster.url, kill }), { numRuns, endOnFailure: true });
+    const site = { url: cluster.url, kill, ...(store === 'Redis' && { staleMs: 50 }) };
+    await fc.assert(isSameAsUnderNode(kind, underNode, site), { numRuns, endOnFailure: true });
     expect(kills).toBeGreaterThan(0);
   });
 });
