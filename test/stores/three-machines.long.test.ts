@@ -169,9 +169,9 @@ describe.skipIf(!hasProgram('redis-server') || !hasProgram('nginx'))('from one m
       plain.shift()?.child.kill('SIGKILL');
     });
     await run('failover', async () => {
+      // Redis itself loses what its replica lacks. On a busy machine the Sentinels may change the master meanwhile.
+      await waitUntil(async () => isReplicated(await redis.masterOf('')), { what: 'the replica to have everything' });
       const master = await redis.masterOf('');
-      // Redis itself loses what its replica lacks.
-      await waitUntil(() => isReplicated(master));
       master.signal('SIGKILL');
       await waitUntil(async () => (await redis.masterOf('')) !== master, { what: 'a new master', every: 200 });
     });

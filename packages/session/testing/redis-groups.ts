@@ -28,11 +28,15 @@ const stopAll = async (servers: readonly TestServer[]): Promise<void> => {
   for (const server of servers) await server.stop();
 };
 
-/** Whether everything that this master has is at its replica, too. */
+/** Whether the replica soon has all that this master has now. A replica reports once a second, so under load it never seems level. */
 export async function isReplicated(master: TestServer): Promise<boolean> {
-  const replication = await ask(master, 'INFO', 'replication');
-  const sent = /state=online,offset=(\d+)/.exec(replication)?.[1];
-  return sent !== undefined && replication.includes(`master_repl_offset:${sent}`);
+  let wanted: number | undefined;
+  for (const untilMs = performance.now() + 2_000; performance.now() < untilMs; await sleep(50)) {
+    const replication = await ask(master, 'INFO', 'replication');
+    wanted ??= Number(/master_repl_offset:(\d+)/.exec(replication)?.[1]);
+    if (Number(/state=online,offset=(\d+)/.exec(replication)?.[1]) >= wanted) return true;
+  }
+  return false;
 }
 
 /** A replica that has not been sent everything cannot take its master's place. */
