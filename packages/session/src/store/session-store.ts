@@ -21,6 +21,7 @@ import { type RequestStore, StoreRequest } from './store-request.ts';
 import type { StoreRules } from './store-rules.ts';
 import {
   generationAttribute,
+  isAppData,
   readCells,
   readCookie,
   type StoredSession,
@@ -100,7 +101,7 @@ export class SessionStore implements RequestStore {
       const read: Lookup = () =>
         this.commits.read(id, request?.ownOf(id) ?? null, (handle) => {
           assertReadable(handle);
-          return handle && this.#show(handle, sid, request);
+          return handle && savedObjectOr(this.#show(handle, sid, request), request);
         });
       const call: Lookup = () => this.#onSession(request, id, withFallback(read, fallback));
       this.#call(request, call, this.#watching(request, callback));
@@ -123,7 +124,7 @@ export class SessionStore implements RequestStore {
       write.generation = generation ?? write.generation;
       write.skipped = skipped;
       if (base.shared !== undefined) {
-        base.shared.stored = [{ request, save: () => this.#saveValues(request, session, base) }];
+        base.shared.stored = [{ request, session, save: () => this.#saveValues(request, session, base) }];
         request?.share(base.shared);
       }
       return write;
@@ -260,6 +261,7 @@ export class SessionStore implements RequestStore {
     const session = showSession(cells, base.cookie, values);
     markRead(session, base);
     if (request?.current?.id === id && !request.current.isGenerated) {
+      request.keepBase();
       request.lastRead = base;
       request.current.readMark = handle.mark;
     }
@@ -272,9 +274,10 @@ export class SessionStore implements RequestStore {
     return (error, session) => {
       const read = readOf(session);
       const shared = read?.shared;
-      if (read === undefined || shared === undefined) return callback(error, session);
+      const isWatched = baseOf(session) !== undefined;
+      if (read === undefined || shared === undefined || isWatched) return callback(error, session);
       const base = { ...read };
-      const object = { request, save: () => this.#saveValues(request, session, base) };
+      const object = { request, session, save: () => this.#saveValues(request, session, base) };
       const save = (): unknown => shared.stored.includes(object) && object.save();
       shared.stored = [...shared.stored.slice(-storedObjectsMax), object];
       callback(error, session);
@@ -306,7 +309,10 @@ export class SessionStore implements RequestStore {
     const req = known === undefined ? requestIn(session) : undefined;
     // Where Limpet does not see the middleware make its object, that was made from the request's latest read.
     const base = known ?? (req !== undefined && req === request?.req ? request.lastRead : null);
-    if (base?.store === this && base.id === id && !request?.hasDestroyed(id) && !request?.isUnsaved(id)) return base;
+    if (base?.store === this && base.id === id && !request?.hasDestroyed(id) && !request?.isUnsaved(id)) {
+      if (known === undefined) setBase(session, base);
+      return base;
+    }
     const empty = { store: this, id, sid, cells: null, cookie: null, shared: undefined };
     if (known === undefined ? req !== undefined : known.id === id && known.store === this) setBase(session, empty);
     return empty;
@@ -344,7 +350,7 @@ export class SessionStore implements RequestStore {
   /** Whether the request changes its own session through another object than the middleware's. That then has to write its cookie again. */
   #overwrite(request: StoreRequest | null, id: SessionId, session: unknown): boolean {
     const own = request?.current?.id === id ? request.owner?.session : session;
-    const base = own === session ? undefined : baseOf(own);
+    const base = own === session ? undefined : request?.keepBase();
     if (base !== undefined) base.cookie = null;
     return base !== undefined;
   }
@@ -353,14 +359,14 @@ export class SessionStore implements RequestStore {
     return wantExpiry(session?.cookie, read, own !== null, this.rules.lifeOf?.(session, sid) ?? null, Date.now());
   }
 
-  /** Like `set`, if a value has changed. */
+  /** Like `set`, if one of the app's values has changed. */
   #saveValues(request: StoreRequest | null, session: unknown, base: Base): void {
     if (request?.hasDestroyed(base.id)) return;
     this.#write(request, base.sid, undefined, () => {
-      const { cookie } = base;
+      const { cells, cookie } = base;
       const write = this.#prepare(request, session as StoredSession, base, false);
-      if (hasValues(write)) return write;
-      base.cookie = cookie;
+      if (write.remove.length > 0 || [...write.set.keys()].some(isAppData)) return write;
+      [base.cells, base.cookie] = [cells, cookie];
       return null;
     });
   }
@@ -497,6 +503,20 @@ export class SessionStore implements RequestStore {
     joined[this.#key] ??= new StoreRequest(this, exchange.request, exchange.response);
     return this.joinedBy(exchange.request);
   }
+}
+
+/**
+ * A store that shares its objects gives a request the very session object that it has saved, so an edit of the result is an edit of
+ * `request.session`. If somebody else has changed the session since, the request gets `shown`.
+ */
+function savedObjectOr(shown: StoredSession, request: StoreRequest | null): StoredSession {
+  const own = request?.owner?.session;
+  const [read, saved] = [readOf(shown), baseOf(own)?.cells];
+  if (!saved || !read?.shared?.stored.some(({ session }) => session === own)) return shown;
+  if (saved.size !== read.cells?.size || [...saved].some(([name, cell]) => read.cells?.get(name) !== cell))
+    return shown;
+  markRead(own, read);
+  return own as StoredSession;
 }
 
 const hasValues = ({ set, remove }: StoreWrite): boolean => set.size + remove.length > 0;

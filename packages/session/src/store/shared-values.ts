@@ -12,6 +12,7 @@ export interface SharingRequest {
 /** An object of the app whose assignments take effect without a `set`. */
 export interface StoredObject {
   readonly request: SharingRequest | null;
+  readonly session: unknown;
   /** Stores what the app has assigned since the last call. */
   save(): void;
 }

@@ -5,7 +5,7 @@ import { type PendingVerdict, type SessionHandle, safe, unknown, unstorable, typ
 import { refuseRequest } from '../middleware/refusal.ts';
 import { lingerMs } from '../middleware/response.ts';
 import { currentRuntime, joinGate, type Participant, randomRequestId } from '../runtime/runtime.ts';
-import type { Base } from './base.ts';
+import { type Base, baseOf, setBase } from './base.ts';
 import { andThen, type Caller } from './call-order.ts';
 import { hasLifetime } from './expiry.ts';
 import type { SharedSession } from './shared-values.ts';
@@ -130,6 +130,18 @@ export class StoreRequest implements Participant, Caller {
   isUnsaved(id: SessionId): boolean {
     const own = this.current;
     return own?.id === id && own.isGenerated && own.logged === 'nothing';
+  }
+
+  /**
+   * Returns the base of the middleware's session object. Limpet does not see @fastify/session make that object in a reload, so it gets the
+   * latest read as its base, before another read follows. The id tells it from the session of another store.
+   */
+  keepBase(): Base | undefined {
+    const session = this.owner?.session as { sessionStoreId?: unknown; sessionId?: unknown } | null | undefined;
+    const read = this.lastRead;
+    const isOfRead = read !== null && (session?.sessionStoreId ?? session?.sessionId) === read.sid;
+    if (isOfRead && baseOf(session) === undefined) setBase(session, read);
+    return baseOf(session);
   }
 
   share(session: SharedSession): void {
