@@ -75,6 +75,6 @@ test.skipIf(!hasProgram('redis-server'))(
     const { node: other } = await openLogged(url);
     await Promise.all(ids.map((id) => write(other, id, {}, { destroy: true })));
     expect(new Set(await Promise.all(ids.map((id) => read(node, id))))).toEqual(new Set([null]));
-    await logged(/does not answer, so the connections are replaced/);
+    await logged(/does not answer, so the (?:connection is|connections are) replaced/);
   },
 );

@@ -14,6 +14,9 @@ const waitingMax = 20_000;
 /** How a server, a proxy or an ACL refuses CLIENT TRACKING. */
 const trackingRefusal = /^(?:ERR|NOPERM) .*(?:tracking|['`]client['`])|^ERR (?:unknown subcommand|syntax error)/i;
 
+/** The library's socket timeout may notice a silent connection just before a liveness probe does. */
+const silentSocket = 'a server does not answer, so the connection is replaced';
+
 export type RedisLibrary = typeof import('@redis/client');
 
 export type CommonClientOptions = ReturnType<typeof optionsOf>;
@@ -60,7 +63,7 @@ export function optionsOf(library: RedisLibrary, place: RepositoryAddress, liste
       if (trackingRefusal.test(why)) {
         isTrackingRefused = true;
         invalidations.refused(why);
-      } else listener.trouble(why);
+      } else listener.trouble(error instanceof library.SocketTimeoutError ? silentSocket : why);
     },
     clientSideCache,
     replies: { typeMapping: { [library.RESP_TYPES.BLOB_STRING]: Buffer, [library.RESP_TYPES.MAP]: Array } },
