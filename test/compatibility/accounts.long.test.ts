@@ -89,3 +89,12 @@ test.each(['anew', 'in-place'])('a secret that the app changes %s while it runs 
   await restart();
   expect([await nameOf(ann), warnings()]).toEqual(['ann', []]);
 });
+
+test('a secret that the app changes just before a kill is no reason for a warning', async () => {
+  const { cluster, post, warnings } = await start({ ACCOUNTS: 'service' });
+  await post('/secret/anew/second');
+  const ann = await post('/join/ann');
+  await cluster.kill('n1');
+  await cluster.settled();
+  expect([await nameOf(ann), warnings()]).toEqual(['ann', []]);
+});

@@ -83,6 +83,9 @@ export class SessionFindings {
       cookie,
       [...new Set([...digests, ...(known ?? [])])].slice(0, Math.max(secretsMax, digests.length)),
     );
+    // A successor is compared with the last report. A full list can wait for the next one: an app may have a secret for each tenant.
+    const isNews = known !== undefined && digests.some((digest) => !known.includes(digest));
+    if (isNews && known.length < secretsMax) this.#changed();
   }
 
   inOwnStore(from: SessionPackage, name: string, store: object): void {
