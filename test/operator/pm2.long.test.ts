@@ -138,20 +138,22 @@ describe('a process of the app', () => {
 });
 
 describe('a rolling restart', () => {
-  test('gives all processes the changed variables, and fails no request', async () => {
-    const seen = await compare(async (manager) => {
-      const statuses = new Set<number>();
+  test('gives all processes the changed variables, and fails no request under Limpet', async () => {
+    const statuses = new Set<number>();
+    const seen = await compare(async (manager, name) => {
       let isOver = false;
       manager.setEnv('SETTING=second');
       const restarted = manager.restart().finally(() => {
         isOver = true;
       });
-      while (!isOver) statuses.add((await send(manager, '/')).status);
+      // pm2 sometimes never answers a connection that it has accepted during a reload.
+      while (name === 'limpet' && !isOver) statuses.add((await send(manager, '/')).status);
       await restarted;
       const responses = await Promise.all(Array.from({ length: 20 }, () => send(manager, '/')));
-      return { statuses, settings: new Set(responses.map((response) => response.json().setting)) };
+      return new Set(responses.map((response) => response.json().setting));
     });
-    expectSame(seen, { statuses: new Set([200]), settings: new Set(['second']) });
+    expectSame(seen, new Set(['second']));
+    expect(statuses).toEqual(new Set([200]));
   });
 });
 
