@@ -246,11 +246,9 @@ async function expectBackPressure(cluster: SpawnedCluster, transfer: Transfer): 
   expect(await arrival, JSON.stringify(transfer)).toBe('whole');
 }
 
-/** Leaves out connect timeouts: the upstreams run in this process, whose TLS handshakes may take over 2 s on a busy machine. */
 function readLog(cluster: SpawnedCluster): readonly { readonly [field: string]: string | undefined }[] {
   const lines = readFileSync(join(cluster.runDir, 'logs/b1.log'), 'utf8').split('\n');
-  const entries = lines.filter(Boolean).map((line) => (line.startsWith('{') ? JSON.parse(line) : { msg: line }));
-  return entries.filter(({ why }) => why !== 'connection timed out');
+  return lines.filter(Boolean).map((line) => (line.startsWith('{') ? JSON.parse(line) : { msg: line }));
 }
 
 /** Declares the tests. `share`: of the combinations, from 0 to 1. */
