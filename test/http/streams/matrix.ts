@@ -1,9 +1,10 @@
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, readSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import type { ClientHttp2Session } from 'node:http2';
 import https from 'node:https';
-import type { AddressInfo, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +14,7 @@ import { type SpawnedCluster, startCluster, temporaryFolder } from '../../suppor
 import { memoryOf } from '../../support/processes.ts';
 import { spanOf, waitUntil } from '../../support/wait-until.ts';
 import { connectHttp2 } from '../rig/http2-rig.ts';
-import { handle, type Received, receive, send } from './stream-app.mjs';
+import { type Received, receive, send } from './stream-app.mjs';
 
 /** Long requests through real clusters, in every combination of the following. The seed draws the sizes, the order and the sample. */
 
@@ -72,24 +73,19 @@ function drawTransfers(clients: readonly Client[], share: number, rng: Rng): rea
 const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/${name}`, import.meta.url));
 const [certFile, keyFile] = [fixture('tls/localhost.cert.pem'), fixture('tls/localhost.key.pem')];
 
-async function listen(server: http.Server): Promise<number> {
-  // A server that closes an idle connection may meet the next request, which would be logged as its fault.
-  server.keepAliveTimeout = 0;
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
-  return (server.address() as AddressInfo).port;
+async function startUpstreams(): Promise<{ readonly http: number; readonly https: number }> {
+  const child = fork(new URL('upstream.ts', import.meta.url), [certFile, keyFile], { execArgv: ['--import', 'tsx'] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const [ports] = await once(child, 'message');
+  return ports;
 }
 
 /** The app on one node, and the same handler as an http and an https upstream, each under its path. */
 async function start(lane: string, isSecure: boolean): Promise<SpawnedCluster> {
-  const pair = { cert: readFileSync(certFile), key: readFileSync(keyFile) };
+  const ports = await startUpstreams();
   const pools = {
-    http: { paths: ['/http'], upstream: { u1: `http://127.0.0.1:${await listen(http.createServer(handle))}` } },
-    https: {
-      paths: ['/https'],
-      upstream: { u1: `https://127.0.0.1:${await listen(https.createServer(pair, handle))}` },
-      upstreamVerify: 'off',
-    },
+    http: { paths: ['/http'], upstream: { u1: `http://127.0.0.1:${ports.http}` } },
+    https: { paths: ['/https'], upstream: { u1: `https://127.0.0.1:${ports.https}` }, upstreamVerify: 'off' },
   };
   const folder = temporaryFolder();
   writeFileSync(join(folder, 'pools.json'), JSON.stringify({ pools }));
