@@ -76,6 +76,7 @@ export default defineConfig({
         pool: 'forks',
         // Files that share a process import each module once. They must leave no global state behind.
         isolate: !isShared,
+        globalSetup: name === 'operator' ? ['test/operator/install.ts'] : [],
         setupFiles: [
           'test/support/long-waits.ts',
           'test/support/property-seed.ts',

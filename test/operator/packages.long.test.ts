@@ -1,13 +1,10 @@
 import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
-import { installLocked } from '../support/locked-packages.ts';
 import { operate } from '../support/operate.ts';
 import { suiteFolder } from './managers.ts';
-
-beforeAll(() => installLocked(suiteFolder), 600_000);
 
 /** A project with these files and the suite's packages. `config`: the package that it has under that name. */
 function project(files: Readonly<Record<string, string>>, config = 'config'): string {

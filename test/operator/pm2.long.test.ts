@@ -1,14 +1,11 @@
 import { once } from 'node:events';
 import { Agent } from 'node:http';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { fetchOnce, type RequestOptions } from '../support/client.ts';
-import { installLocked } from '../support/locked-packages.ts';
 import { isRunning } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
-import { type Comparison, compare, type Manager, suiteFolder } from './managers.ts';
-
-beforeAll(() => installLocked(suiteFolder), 600_000);
+import { type Comparison, compare, type Manager } from './managers.ts';
 
 /** Each request has a new connection, so that pm2 chooses a process for it. */
 const send = ({ url }: Manager, path: string, options: RequestOptions = {}) =>
