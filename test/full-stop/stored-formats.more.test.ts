@@ -56,7 +56,8 @@ function restoreLog(stored: Stored, folder: string): void {
   );
   cpSync(stored('killed', 'log'), log, { recursive: true });
   chmodSync(log, 0o700);
-  for (const file of [join(log, 'owner.json'), ...files]) {
+  // `owner.json` comes last. Any cluster that starts or stops deletes a log of this machine that its run directory does not name.
+  for (const file of [...files, join(log, 'owner.json')]) {
     const text = readFileSync(file, 'utf8')
       .replaceAll('/srv/shop', folder)
       .replace(/\/dev\/shm\/[\w-]+/, log)
@@ -155,6 +156,8 @@ describe.each([
       nodes: 2,
       flags: name === 'redis' ? await restoreRedis(stored) : [],
     });
+    if (name !== 'redis')
+      expect(eventOf(cluster, 'sessions-loaded'), cluster.output()).toMatchObject({ unverified: 0, missing: 0 });
     const users = Object.entries<{ ada: Cookies; destroyed: Cookies }>(readJson(stored(name, 'cookies.json')));
     for (const [kind, cookies] of users) {
       const ada = clientOf(cluster, cookies.ada);
