@@ -63,6 +63,10 @@ export interface SpawnedCluster {
 }
 
 const running = new Map<string, string>();
+const outputs: (() => string)[] = [];
+
+/** The last lines that each cluster of this test has printed. */
+export const lastOutputs = (): readonly string[] => outputs.map((output) => output().split('\n').slice(-60).join('\n'));
 
 /** Kills every process of the cluster with this mark. It repeats until none is left, because a supervisor may be starting a worker. */
 function endMarked(mark: string): void {
@@ -83,6 +87,7 @@ function endAll(): void {
     }
   }
   running.clear();
+  outputs.length = 0;
 }
 process.on('exit', endAll);
 // Vitest ends a hung test file with a signal, which emits no exit event, and it replaces process.exit.
@@ -214,6 +219,7 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
       return cluster.ended();
     },
   };
+  outputs.push(cluster.output);
   if (options.waitReady === false) return cluster;
   try {
     await waitUntil(() => ready() || supervisor.exitCode !== null, { what: 'the ready line' });

@@ -1,6 +1,11 @@
 import { afterAll, afterEach } from 'vitest';
-import { endClustersOf } from './cluster.ts';
+import { endClustersOf, lastOutputs } from './cluster.ts';
 
 // Vitest runs this file before each test file, also in a shared process, where an imported module runs only once.
-afterEach(() => endClustersOf('test'));
+afterEach(({ task }) => {
+  const [error] = task.result?.errors ?? [];
+  if (error !== undefined)
+    for (const output of lastOutputs()) error.message += `\n\nA cluster of this test has printed:\n${output}`;
+  endClustersOf('test');
+});
 afterAll(() => endClustersOf('file'));
