@@ -156,8 +156,7 @@ describe.each([
       nodes: 2,
       flags: name === 'redis' ? await restoreRedis(stored) : [],
     });
-    if (name !== 'redis')
-      expect(eventOf(cluster, 'sessions-loaded'), cluster.output()).toMatchObject({ unverified: 0, missing: 0 });
+    if (name !== 'redis') expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ unverified: 0, missing: 0 });
     const users = Object.entries<{ ada: Cookies; destroyed: Cookies }>(readJson(stored(name, 'cookies.json')));
     for (const [kind, cookies] of users) {
       const ada = clientOf(cluster, cookies.ada);
