@@ -234,8 +234,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     reportOnce: (subject, text) => new PortMarker(run.sockets, `said-${subject}`).make() && print(text),
     ownPorts,
     configured: startAppReports(control),
-    chosen: (server) => {
-      stopper.serves(server);
+    chosen: () => {
       if (!welcome.readyPath) readiness.listens();
       else if (!isChecking) void checkReadyPath(welcome.readyPath);
     },

@@ -1,4 +1,3 @@
-import type { Server } from 'node:http';
 import { printable } from '@limpet/core';
 import type { RunningRequest, RunningRequests } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
@@ -35,7 +34,6 @@ export class GracefulStop {
   readonly #running: RunningRequests;
   readonly #webSockets: WebSockets;
   #handler: AppRequestHandler | null = null;
-  #server: Server | null = null;
   #stopping = false;
   #graceMs = 0;
   /** The signal listeners of preloads, such as tracing agents. */
@@ -60,10 +58,6 @@ export class GracefulStop {
   /** Called when the stop begins. */
   beforeStop(act: () => void): void {
     this.#beforeStop = act;
-  }
-
-  serves(server: Server): void {
-    this.#server = server;
   }
 
   /**
@@ -106,6 +100,8 @@ export class GracefulStop {
   /**
    * Refuses new requests, waits up to `graceMs` for running ones while closing WebSockets over `spreadMs`, calls `last`, and exits with
    * code 0. If the app listens for a stop signal, it gets that before the exit, and `ownEndMs` to end by itself.
+   *
+   * It closes no connection of a balancer. One that is idle gets 421 for its next request, and ends with the process.
    */
   async stop(
     graceMs: number,
@@ -127,12 +123,10 @@ export class GracefulStop {
     lull?.release();
     const webSocketsClosed = this.#webSockets.closeAll(lull === null ? spreadMs : 0);
     await after(Math.min(onTheirWayMs, graceMs));
-    this.#server?.closeIdleConnections();
     await this.#running.idle(endsAt - performance.now());
     reportCut(lull === null ? this.#running.open() : lull.remaining.filter((run) => !isEventStream(run)), graceMs);
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
     await last?.();
-    this.#server?.closeIdleConnections();
     this.#signalApp(ownEndMs);
   }
 
