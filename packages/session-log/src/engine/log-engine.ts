@@ -162,6 +162,16 @@ export class LogEngine implements Engine {
     return view !== null && (this.#sessions.live.peek(id)?.seen === view || this.#ownership.may(id) !== 'no');
   }
 
+  /** Whether the request's session has moved away since it was opened. It may have come back. */
+  isHandedOver(id: SessionId, request: RequestId): boolean {
+    return this.#handedOver.has(id, request);
+  }
+
+  /** Whether this worker has been the session's primary ever since the handle was opened. */
+  isCurrent(handle: SessionHandle): boolean {
+    return this.#sessions.of(handle as WorkingRecord) !== null;
+  }
+
   /** The caller must pass every view, in order. */
   enter(view: View): void {
     if (!this.#ownership.enter(view)) return;
@@ -337,7 +347,9 @@ export class LogEngine implements Engine {
   }
 
   #commitOf(record: WorkingRecord, request: RequestId, input: CommitInput): Commit {
-    const ordinal = (this.#ordinals.get(request) ?? 0) + 1;
+    // A request that has opened its session again after a move has made its earlier commits before that.
+    const before = this.#ordinals.get(request) ?? (input.isFollowing ? record.log.get(request)?.commits : 0);
+    const ordinal = (before ?? 0) + 1;
     this.#ordinals.set(request, ordinal);
     const { now, absoluteMs, keyLifeMs } = this.#options;
     const at = Math.floor(now());

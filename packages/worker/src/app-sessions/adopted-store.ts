@@ -22,7 +22,6 @@ import {
   textOf,
   warnOnce,
 } from '@limpet/session';
-import { LogEngine } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { ClusterEngine } from './cluster-engine.ts';
@@ -83,9 +82,8 @@ export class AdoptedStore {
     const { idleMs, ...rules } = options.rules;
     const { hasIdle = false, hasAbsolute = false } = welcome.adoptSessions ?? {};
     const local = store.engine;
-    const isLocal = local instanceof LogEngine ? (id: SessionId) => local.isPrimary(id) : () => true;
     const absoluteMs = hasAbsolute ? welcome.absoluteMs : absoluteMsDefault;
-    const engine = new ClusterEngine({ engine: store.engine, calls, isLocal, absoluteMs });
+    const engine = new ClusterEngine({ engine: store.engine, calls, absoluteMs });
     this.#options = options;
     this.#engine = engine;
     this.identity = identity;
@@ -108,7 +106,7 @@ export class AdoptedStore {
     const { repository } = store;
     const former = repository?.former;
     const takeOver = async (id: SessionId): Promise<boolean> => (await this.#former?.takeOver(id)) ?? false;
-    const withFormer = former && new ClusterEngine({ engine: local, calls, isLocal, absoluteMs, takeOver });
+    const withFormer = former && new ClusterEngine({ engine: local, calls, absoluteMs, takeOver });
     const sessions = new SessionStore({ ...own, engine: () => withFormer ?? engine });
     [this.sessions, this.calls] = [sessions, sessions];
     if (!repository || former === undefined) return;

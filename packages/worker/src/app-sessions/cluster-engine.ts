@@ -10,13 +10,12 @@ import {
   WorkingRecord,
 } from '@limpet/core';
 import { type Engine, randomRequestId, type SessionHandle, safe, type Verdict } from '@limpet/session';
+import { LogEngine } from '@limpet/session-log';
 import type { PrimaryCalls } from './primary-calls.ts';
 
 export interface ClusterEngineOptions {
   readonly engine: Engine;
   readonly calls: PrimaryCalls;
-  /** Whether this worker can read and write the session itself. With a repository every worker can. */
-  readonly isLocal: (id: SessionId) => boolean;
   readonly absoluteMs: number;
   /** Called for a session that a repository does not have. Resolves with true if it may have it now. */
   readonly takeOver?: (id: SessionId) => Promise<boolean>;
@@ -32,10 +31,13 @@ class RemoteSession extends WorkingRecord {}
 export class ClusterEngine implements Engine {
   readonly #options: ClusterEngineOptions;
   readonly #local: Engine;
+  /** Null with a repository, where every worker can read and write every session itself. */
+  readonly #log: LogEngine | null;
 
   constructor(options: ClusterEngineOptions) {
     this.#options = options;
     this.#local = options.engine;
+    this.#log = options.engine instanceof LogEngine ? options.engine : null;
   }
 
   doubt(id: SessionId): void {
@@ -58,7 +60,9 @@ export class ClusterEngine implements Engine {
       const copy = await this.#options.calls.read(id, waitMs);
       return copy && refill(new RemoteSession(id), { ...copy, log: [], kept: [] });
     };
-    if (!this.#options.isLocal(id)) return openRemote();
+    if (!this.#isLocal(id)) return openRemote();
+    // The session has moved away and back, and the request begins again with its newest version.
+    if (this.#log?.isHandedOver(id, request)) this.#local.close(id, request);
     const handle = this.#local.open(...args);
     if (!(handle instanceof Promise)) return handle;
     const { takeOver } = this.#options;
@@ -71,15 +75,12 @@ export class ClusterEngine implements Engine {
   }
 
   create(id: SessionId, request: RequestId): SessionHandle {
-    return this.#options.isLocal(id)
-      ? this.#local.create(id, request, this.#options.absoluteMs)
-      : new RemoteSession(id);
+    return this.#isLocal(id) ? this.#local.create(id, request, this.#options.absoluteMs) : new RemoteSession(id);
   }
 
   commit(handle: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const { id, mark } = handle;
-    if (!(handle instanceof RemoteSession) && this.#options.isLocal(id))
-      return this.#local.commit(handle, request, input);
+    if (this.#isCurrent(handle)) return this.#local.commit(handle, request, input);
     if (!(handle instanceof RemoteSession)) this.#local.close(id, request);
     const { change, destroy, isFollowing } = input;
     if (isFollowing && !destroy && change.set.size + change.remove.length === 0) return safe;
@@ -89,7 +90,8 @@ export class ClusterEngine implements Engine {
       ? { request: randomRequestId(), input: { ...input, answer: null, keyed: null } }
       : { request, input };
     return this.#options.calls.commit({ id, ...own, absoluteMs }).then((verdict) => {
-      if (verdict.kind !== 'safe' || !(handle instanceof RemoteSession)) return verdict;
+      if (verdict.kind !== 'safe' || !(handle instanceof WorkingRecord)) return verdict;
+      // The request's next change builds on this one.
       applyChange(handle, change);
       handle.mark = { ...mark, version: mark.version + 1 };
       handle.deleted ||= destroy;
@@ -111,11 +113,23 @@ export class ClusterEngine implements Engine {
   }
 
   touch(handle: SessionHandle): void {
-    if (handle instanceof RemoteSession || !this.#options.isLocal(handle.id)) this.#options.calls.touch(handle.id);
-    else this.#local.touch(handle);
+    if (this.#isCurrent(handle)) this.#local.touch(handle);
+    else this.#options.calls.touch(handle.id);
   }
 
   close(id: SessionId, request: RequestId): void {
     this.#local.close(id, request);
+  }
+
+  #isLocal(id: SessionId): boolean {
+    return this.#log?.isPrimary(id) ?? true;
+  }
+
+  /**
+   * False for a copy, which includes a session that has moved since it was opened. Its changes go to the primary, which adds them to the
+   * newest version. That holds even if the session has come back, because another worker may have changed it meanwhile.
+   */
+  #isCurrent(handle: SessionHandle): boolean {
+    return !(handle instanceof RemoteSession) && this.#isLocal(handle.id) && (this.#log?.isCurrent(handle) ?? true);
   }
 }
