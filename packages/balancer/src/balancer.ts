@@ -12,6 +12,7 @@ import {
 } from '@limpet/core';
 import {
   every,
+  InputTimeout,
   processPace,
   readOpenFilesMax,
   SupervisorLink,
@@ -224,7 +225,7 @@ export class Balancer {
     // Counted in checks, because a request that arrives during a stall of this process is still unread after it.
     let quietMs = 0;
     let isGraceOver = false;
-    const timer = setInterval(() => {
+    const timer = new InputTimeout(() => {
       const passedMs = performance.now() - startedAt;
       const open = listener?.connections ?? 0;
       quietMs = open === connections ? quietMs + stopCheckMs : 0;
@@ -236,8 +237,7 @@ export class Balancer {
       const inFlight = this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight;
       const isIdle = inFlight <= 0 && listener?.hasResponded !== false && isGraceOver;
       const awaitsCloses = this.#upstreams.tunnelsTotal > 0 && passedMs < webSocketCloseMs;
-      if ((!isIdle || awaitsCloses) && passedMs < graceMs) return;
-      clearInterval(timer);
+      if ((!isIdle || awaitsCloses) && passedMs < graceMs) return timer.refresh();
       if (!isIdle) this.#report({ kind: 'cut', requests: Math.max(1, inFlight, this.#context.responses.count) });
       // The kernel delivers the responses that it has accepted. Only tunnels and slow readers are cut off.
       setTimeout(() => this.#end(0), 20);

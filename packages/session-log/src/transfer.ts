@@ -6,6 +6,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { loadStores, type RepositoryEngine } from '@limpet/session';
+import { InputTimeout } from '@limpet/transport';
 import type { CopyReport, SessionFilter } from './files/copy-logs.ts';
 import { readLiveSessions, writeSessions } from './files/whole-logs.ts';
 
@@ -32,8 +33,8 @@ async function withRepository<Result>(
   };
   const inTime: InTime = (step) =>
     new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error('it does not reply')), waitMs);
-      void step.then(resolve, reject).finally(() => clearTimeout(timer));
+      const timer = new InputTimeout(() => reject(new Error('it does not reply')), waitMs);
+      void step.then(resolve, reject).finally(() => timer.clear());
     });
   const engine = await (await loadStores()).openRepository(repository.place, {
     writer: 'transfer',

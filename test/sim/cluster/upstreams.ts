@@ -4,6 +4,11 @@ import { formatAddress, type Member, type View } from '@limpet/core';
 /** Where an attempt goes, and who is told when it is removed. */
 export class SimUpstream extends NodeConnections {
   readonly whenRemoved = new Set<() => void>();
+
+  /** There is no socket to ask. So the balancer waits only briefly for the proof of a death, and more requests go without it. */
+  override isListening(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
 }
 
 /** What a balancer knows of its members, without connections: as `balancer/upstream/upstream-connections.ts` for real ones. */

@@ -14,8 +14,8 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a broken connection passes for a death',
     rule: 'death',
     file: 'packages/balancer/dist/proxy/node-router.js',
-    find: 'if (!isRemoved) {',
-    replace: 'if (isRemoved === null) {',
+    find: 'if (!isProven) {',
+    replace: 'if (isProven === null) {',
     why: 'A request runs again while its first attempt may still run.',
   },
   {

@@ -1,6 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { afterInput } from '@limpet/transport';
 import { idleSlackMs, lingerMs } from '../limits/limits.ts';
 
 /**
@@ -52,15 +53,10 @@ export function setKeepAliveTimeout(server: Pick<HttpServer, 'keepAliveTimeout'>
   server.keepAliveTimeout = keepAliveMs + idleSlackMs;
 }
 
-/**
- * Closes a timed-out connection only if no bytes have arrived: the timer can fire while a request waits unread in the socket. Two
- * `setImmediate` calls ensure that the event loop has polled the sockets.
- */
+/** Closes a timed-out connection only if no bytes have arrived: the timer can fire while a request waits unread in the socket. */
 export function closeIfStillIdle(socket: Socket): void {
   const { bytesRead } = socket;
-  setImmediate(() => {
-    setImmediate(() => {
-      if (socket.bytesRead === bytesRead) socket.destroy();
-    });
+  afterInput(() => {
+    if (socket.bytesRead === bytesRead) socket.destroy();
   });
 }

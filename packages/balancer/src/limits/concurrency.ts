@@ -1,5 +1,5 @@
 import { planRetries, type SessionId } from '@limpet/core';
-import { isOutOfFiles } from '@limpet/transport';
+import { InputTimeout, isOutOfFiles } from '@limpet/transport';
 import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
 export class OpenCounter {
@@ -53,10 +53,10 @@ abstract class ConcurrencyQueue {
     if (ms <= 0 || this.#waiting.length >= this.waitingMax) return Promise.resolve(null);
     return new Promise((resolve) => {
       const turn = () => {
-        clearTimeout(timer);
+        timer.clear();
         resolve(this.#grant());
       };
-      const timer = setTimeout(() => {
+      const timer = new InputTimeout(() => {
         this.#waiting.splice(this.#waiting.indexOf(turn), 1);
         resolve(null);
       }, ms);
@@ -188,7 +188,7 @@ export class SessionRequests {
     const { waiting } = requests;
     return new Promise((resolve) => {
       const end = (result: SessionPermit | null): void => {
-        clearTimeout(timer);
+        timer.clear();
         client.listener = null;
         waiting.delete(admit);
         resolve(result);
@@ -196,7 +196,7 @@ export class SessionRequests {
       const admit = (): void => {
         if (!isFull(requests, max)) end(this.#begin(requests));
       };
-      const timer = setTimeout(() => end(null), ms);
+      const timer = new InputTimeout(() => end(null), ms);
       client.listener = { clientLeft: () => end(null) };
       waiting.add(admit);
     });
@@ -349,7 +349,7 @@ export class ConnectionBudget {
     if (taken !== null) return Promise.resolve(taken);
     return new Promise((resolve) => {
       const end = (result: (() => void) | null): void => {
-        clearTimeout(timer);
+        timer.clear();
         this.forget(consumer);
         resolve(result);
       };
@@ -361,7 +361,7 @@ export class ConnectionBudget {
         },
         closeIdle: () => false,
       };
-      const timer = setTimeout(() => end(null), ms);
+      const timer = new InputTimeout(() => end(null), ms);
       this.wait(consumer);
     });
   }

@@ -2,6 +2,7 @@ import { type AddressInfo, type ListenOptions, Server, type Socket } from 'node:
 import { freemem, totalmem } from 'node:os';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
+import { InputTimeout } from '@limpet/transport';
 import { setKeepAliveTimeout } from '../connection/closing.ts';
 import { SendQueues } from '../connection/send-queues.ts';
 import { closeOnTlsError, type Tls } from '../connection/tls.ts';
@@ -38,7 +39,7 @@ export class HttpListener {
   readonly #slow = new SlowClients(this.#queues, (limit) => this.#context.refusals.record(limit));
   /** Shared by both ports, because the limits apply to the process. */
   readonly #connections = new ConnectionCounter();
-  #timer: NodeJS.Timeout | null = null;
+  #timer: InputTimeout | null = null;
 
   /** `proxyWaiting` limits the connections whose PROXY header is pending, on both ports. */
   constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Semaphore, onError: (error: Error) => void) {
@@ -139,7 +140,7 @@ export class HttpListener {
 
   /** Closes everything at once. */
   close(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer?.clear();
     this.#tls?.end();
     for (const server of this.#servers) {
       server.close();
@@ -175,7 +176,7 @@ export class HttpListener {
   #scheduleCheck(): void {
     const { firstByteMs, bodyGraceMs, writeStallMs } =
       this.#context.cluster.settings?.clientLimits ?? clientLimitsDefault;
-    this.#timer = setTimeout(
+    this.#timer = new InputTimeout(
       () => this.#checkTimeouts(),
       checkEveryMs(firstByteMs, bodyGraceMs, writeStallMs || stallMs),
     ).unref();

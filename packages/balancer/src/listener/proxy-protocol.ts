@@ -1,5 +1,6 @@
 import { isIPv4, isIPv6, type Server, type Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
+import { InputTimeout } from '@limpet/transport';
 import ipaddr from 'ipaddr.js';
 import { plainAddress, setClientAddress } from '../http/addresses.ts';
 import type { Semaphore } from '../limits/concurrency.ts';
@@ -167,7 +168,7 @@ function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): vo
   const finish = (read: ProxyHeaderResult): void => {
     if (isDone) return;
     isDone = true;
-    clearTimeout(timer);
+    timer.clear();
     // Not 'data': that would leave the socket in a state in which the next reader is not woken for what is put back.
     socket.off('readable', onReadable).off('end', onEnd).off('close', onEnd);
     // The next reader handles later errors. A rejected connection keeps this listener, so that its errors are not uncaught.
@@ -191,7 +192,10 @@ function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): vo
     }
   };
   const onEnd = (): void => finish({ kind: 'fault', why: bytes.length === 0 ? null : 'half a PROXY header' });
-  const timer = setTimeout(() => finish({ kind: 'fault', why: 'no PROXY header in time' }), proxyHeaderMs).unref();
+  const timer = new InputTimeout(
+    () => finish({ kind: 'fault', why: 'no PROXY header in time' }),
+    proxyHeaderMs,
+  ).unref();
   socket.on('readable', onReadable).on('end', onEnd).on('close', onEnd).on('error', onEnd);
 }
 

@@ -1,4 +1,5 @@
 import type { PinTable } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
 
 /** Requests that may wait at a time. When there are more, a client is making ids up, and further ones do not wait. */
 const waitingMax = 1_000;
@@ -25,7 +26,7 @@ export class LatePins {
   readonly #unknown = new Set<string>();
   #lastSync = 0;
   #state: 'idle' | 'syncing' | 'overdue' = 'idle';
-  #timer: NodeJS.Timeout | undefined;
+  #timer: InputTimeout | undefined;
 
   /** `sendSync` returns false if there is no supervisor. */
   constructor(table: PinTable, sendSync: (sync: number) => boolean) {
@@ -57,7 +58,7 @@ export class LatePins {
 
   /** Ends all waits. Call when a supervisor has connected, which knows of no earlier sync. */
   reset(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.clear();
     this.#state = 'idle';
     for (const { resolve } of this.#waiting) resolve();
     this.#waiting.clear();
@@ -67,8 +68,8 @@ export class LatePins {
     if (!this.#sendSync(this.#lastSync + 1)) return false;
     this.#lastSync += 1;
     this.#state = 'syncing';
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => {
+    this.#timer?.clear();
+    this.#timer = new InputTimeout(() => {
       this.reset();
       this.#state = 'overdue';
     }, syncTimeoutMs);

@@ -10,6 +10,7 @@ import {
   upstreamSocketOf,
   usersReportedMax,
 } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
 import { tagOf } from '../affinity/pin-cookie.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { isLocalExhaustion } from '../limits/concurrency.ts';
@@ -238,13 +239,12 @@ export class UpstreamAddress extends UpstreamConnections implements CandidateAdd
     this.#probe ??= new Promise((resolve) => {
       const socket = createConnection(connectOptionsOf(this.endpoint));
       const conclude = (isClosed: boolean): void => {
-        clearTimeout(timer);
+        timer.clear();
         socket.destroy();
         this.#probe = null;
         resolve(isClosed);
       };
-      // A delayed event loop runs its timers before it reads its sockets.
-      const timer = setTimeout(() => setImmediate(() => socket.destroyed || conclude(false)), portProbeMs);
+      const timer = new InputTimeout(() => conclude(false), portProbeMs);
       socket.on('error', (error: NodeJS.ErrnoException) => conclude(!isLocalExhaustion(error.code)));
       socket.on('end', () => conclude(true)).resume();
     });

@@ -1,7 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import type { PoolPlan } from '@limpet/config';
 import type { PinTable, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
-import { trustOf } from '@limpet/transport';
+import { InputTimeout, trustOf } from '@limpet/transport';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { poolWaitingMax } from '../limits/limits.ts';
@@ -141,10 +141,10 @@ export class ServedPool {
     if (ms <= 0 || this.#waiting.length >= poolWaitingMax) return Promise.resolve(false);
     return new Promise((resolve) => {
       const wake = (): void => {
-        clearTimeout(timer);
+        timer.clear();
         resolve(true);
       };
-      const timer = setTimeout(() => {
+      const timer = new InputTimeout(() => {
         this.#waiting.splice(this.#waiting.indexOf(wake), 1);
         resolve(false);
       }, ms);

@@ -1,5 +1,13 @@
 import { decideOutcome, isHarmless, type PriorResponse } from '@limpet/core';
 
+/** Why an attempt that may have run has brought no response. `why` is logged, so it contains no received bytes. */
+export interface AttemptFailure {
+  readonly node: string | null;
+  readonly why: string;
+}
+
+const noFailures: readonly AttemptFailure[] = [];
+
 /** What the attempts of one request have done so far. Only these methods change it. */
 export class AttemptHistory {
   #node: string | null = null;
@@ -9,6 +17,7 @@ export class AttemptHistory {
   #prior: PriorResponse | null = null;
   #mayRun = false;
   #isRetry = false;
+  #failures = noFailures;
 
   /** The node or external upstream of the last attempt; null: none. */
   get node(): string | null {
@@ -42,6 +51,16 @@ export class AttemptHistory {
   /** The next attempt counts against the limit of concurrent retries. */
   get isRetry(): boolean {
     return this.#isRetry;
+  }
+
+  /** The oldest first. */
+  get failures(): readonly AttemptFailure[] {
+    return this.#failures;
+  }
+
+  /** Records why the last attempt has failed. */
+  explain(why: string): void {
+    this.#failures = [...this.#failures, { node: this.#node, why }];
   }
 
   begin(node: string): void {

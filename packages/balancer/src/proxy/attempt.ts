@@ -1,5 +1,6 @@
 import type { WorkerVerdict } from '@limpet/core';
-import { isIdempotent, isSafe } from '@limpet/core';
+import { isSafe } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { bufferOf } from '../connection/bytes.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
@@ -44,7 +45,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   readonly #down: Downstream;
   #controller: ExchangeController | null = null;
   #upload: Upload | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: InputTimeout | null = null;
   #head: ResponseHead | null = null;
   #chunks: BodyChunk[] = [];
   #back: 'nothing' | 'head' | 'part' = 'nothing';
@@ -52,6 +53,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   /** The client has a part of the response. */
   #isOut = false;
   #isTunnel = false;
+  #isUpstreamDead = false;
   #isDone = false;
   #isAbandoned = false;
   #interims = 0;
@@ -99,7 +101,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     };
     this.#isAdmitAwaited = true;
     this.#upload = new Upload(body, () => this.#timer?.refresh(), onUnkept);
-    if (timeoutMs > 0) this.#timer = setTimeout(() => this.#controller?.abort(timeoutError), timeoutMs);
+    if (timeoutMs > 0) this.#timer = new InputTimeout(() => this.#controller?.abort(timeoutError), timeoutMs);
     return this.#upload;
   }
 
@@ -147,7 +149,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     if (this.#isDone) return;
     this.#request.router.readBody(chunk);
     if (this.#isBuffered) this.#chunks.push(chunk);
-    else if (this.#isOut && !this.#down.write(bufferOf(chunk))) this.#controller?.pause();
+    else if (this.#isOut && !this.#down.write(bufferOf(chunk)) && !this.#isUpstreamDead) this.#controller?.pause();
   }
 
   end(trailers?: readonly string[]) {
@@ -259,7 +261,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     const isWanted = !isSafe(head.method) && !isUploading && (this.#controller === null || isStored);
     if (!isWanted || (this.#head !== null && !this.#isBuffered)) this.#abandon();
     // The rest of a small response usually follows at once, and the connection can then be used again.
-    else if (this.#head !== null) this.#timer ??= setTimeout(() => this.#abandon(), unreadMs);
+    else if (this.#head !== null) this.#timer ??= new InputTimeout(() => this.#abandon(), unreadMs);
   }
 
   #abandon(): void {
@@ -268,19 +270,23 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   }
 
   /**
-   * Aborts the attempt if no byte of the dead worker's response has arrived. A request that must not run twice waits for the kernel to close
+   * Aborts the attempt if no byte of the dead worker's response has arrived. A request that changes something waits for the kernel to close
    * its connection instead, which tells whether the worker has read it.
+   *
+   * A response that has begun is read to its end however slow its client is, because the connection will be destroyed. A worker ends as soon
+   * as the kernel has taken its last byte, so the rest is no larger than a socket's buffer.
    */
   upstreamDied(): void {
-    if (this.#isDone || this.#back !== 'nothing') return;
-    const { head, declared } = this.#request;
+    if (this.#isDone) return;
+    this.#isUpstreamDead = true;
     if (this.#controller === null) this.#finish({ kind: 'unsent' });
-    else if (!this.#controller.provesUnread || declared || isIdempotent(head.method))
+    else if (this.#back !== 'nothing') this.#controller.resume();
+    else if (!this.#controller.provesUnread || isSafe(this.#request.head.method))
       this.#controller.abort(new Error('the worker died'));
   }
 
   #stopTimer(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer?.clear();
     this.#timer = null;
   }
 

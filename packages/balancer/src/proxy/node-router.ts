@@ -306,6 +306,8 @@ export class NodeRouter implements Router {
           return { kind: 'page', code: 'LIMPET_SESSION_LOG_FULL', outcome: 'full', retryAfter: 1 };
         if (isStoreRejection(result.outcome))
           return { kind: 'page', code: storeRejections[result.outcome], outcome: 'full', retryAfter: 1 };
+        if (result.outcome === 'executed' || result.outcome === 'unknown')
+          this.#request.attempts.explain(explainVerdict(result.outcome, this.#request.attempts.prior !== null));
         return resultOfOutcome(result.outcome, result.isLate);
       case 'ended':
       case 'missing':
@@ -350,15 +352,30 @@ export class NodeRouter implements Router {
     return { kind: 'done' };
   }
 
-  /** Waits for the proof of the worker's death: a broken connection alone proves nothing. */
+  /** The request fails unless its worker's death is proven. */
+  get #needsProof(): boolean {
+    const { head, replayable, session, declared, down } = this.#request;
+    return !isIdempotent(head.method) && replayable && (declared || session !== null) && !down.isGone;
+  }
+
+  /**
+   * Waits for the proof of the worker's death: a broken connection alone proves nothing. A busy supervisor may send the proof late, so a
+   * request that needs it goes on waiting if the worker no longer listens.
+   */
   async #awaitDeath(back: 'nothing' | 'head' | 'part', upstream: NodeConnections): Promise<AttemptEnd> {
     const { cluster } = this.#context;
     clearTimeout(this.#trialTimer);
-    const isRemoved = await this.#request.waitUntil(() => !cluster.isListed(upstream.member), deathProofMs);
-    if (!isRemoved) {
-      this.#request.attempts.markUnfinished();
+    const request = this.#request;
+    const isRemoved = (): boolean => !cluster.isListed(upstream.member);
+    const isProven =
+      (await request.waitUntil(isRemoved, deathProofMs)) ||
+      (this.#needsProof && !(await upstream.isListening()) && (await request.waitUntil(isRemoved)));
+    if (!isProven) {
+      request.attempts.markUnfinished();
+      request.attempts.explain('it closed the connection, and the supervisor has not confirmed its death');
       return { kind: 'reset', back };
     }
+    request.attempts.explain('its worker ended during the request');
     const inFlight = upstream.inFlightAtDeath ?? upstream.inFlight;
     const death = cluster.deathOf(upstream.member);
     const found = decideSuspicion(death, this.#request.id, inFlight);
@@ -390,7 +407,6 @@ export class NodeRouter implements Router {
       declared,
       hasSession: session !== null,
       replayable: this.#request.replayable,
-      out: false,
       end,
       attempts: this.#request.attempts.runs,
       reroutes: this.#delay.reroutes,
@@ -401,7 +417,6 @@ export class NodeRouter implements Router {
       prior: this.#request.attempts.prior,
       mayRun: this.#request.attempts.mayRun,
     });
-    if (next.kind === 'cut') return next;
     if (next.kind === 'respond') {
       if (next.culprit) await this.#respondAfterRecovery();
       return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
@@ -448,4 +463,12 @@ export class NodeRouter implements Router {
     const who = requesterOf(this.#request);
     this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
   }
+}
+
+/** Why a node has responded with 502 in place of the app. `isRetry`: an earlier attempt may have run. */
+function explainVerdict(outcome: 'executed' | 'unknown', isRetry: boolean): string {
+  if (outcome === 'executed') return 'the request has already run, and its response is not stored';
+  return isRetry
+    ? 'it cannot rule out that the request has already run'
+    : 'the change of the session was not confirmed, or the same Idempotency-Key may already have run';
 }

@@ -253,6 +253,7 @@ export class PoolRouter implements Router {
   #record(how: 'refused' | 'broken' | 'late', why: string): void {
     const { log, pools } = this.#context;
     this.#endpoint?.upstream.stats.countFailure(how, why);
+    if (how !== 'refused') this.#request.attempts.explain(why);
     pools.reportSoon();
     const about = { request: this.#request.id, upstream: this.chosen, why };
     warnRateLimited(log, `upstream ${this.chosen} ${how}`, about, 'a request to an upstream failed');

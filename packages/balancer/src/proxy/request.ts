@@ -1,5 +1,13 @@
 import { createHash, randomBytes } from 'node:crypto';
-import type { AffinityRequest, ErrorCode, IdempotencyDigests, Member, RequestId, SessionId } from '@limpet/core';
+import type {
+  AffinityRequest,
+  ErrorCode,
+  IdempotencyDigests,
+  Member,
+  Outcome,
+  RequestId,
+  SessionId,
+} from '@limpet/core';
 import { assert, internalHeaders, isIdempotent, isReplayable, Memo, parseIdempotencyDigests } from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
@@ -261,6 +269,7 @@ export class ProxyRequest {
         const about = { request: this.id, node: this.attempts.node, why: result.why };
         warnRateLimited(this.#services.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
         if (result.limit !== undefined) this.#services.refusals.record(result.limit);
+        this.attempts.explain(`invalid response: ${result.why}`);
         this.attempts.countRun();
         break;
       }
@@ -292,19 +301,25 @@ export class ProxyRequest {
     if (end.kind === 'buffered') {
       if (down.whole === undefined) sendInPieces(down, end.head, end.body);
       else down.whole(end.head, end.body);
-    } else if (end.kind === 'page')
-      sendPage(
-        down,
-        renderPage(end.code, { ...end, accept: head.accept, sitePages: this.settings.sitePages }),
-        head.method === 'HEAD',
-      );
-    else if (end.kind === 'cut') down.cut();
+    } else if (end.kind === 'page') {
+      const page = renderPage(end.code, { ...end, accept: head.accept, sitePages: this.settings.sitePages });
+      if (page.status === 502) this.#logBadGateway(end.outcome);
+      sendPage(down, page, head.method === 'HEAD');
+    } else if (end.kind === 'cut') down.cut();
     if (this.#state !== 'admitting') this.#services.retries.underWay -= 1;
     this.#state = 'ended';
     this.#releaseRetry?.();
     this.#router?.release();
     this.#router?.close();
     this.#onEnd(this, end);
+  }
+
+  /** `node` and `why` are those of the first attempt that failed, and `later` has those of the retries. */
+  #logBadGateway(outcome: Outcome): void {
+    const [first, ...retries] = this.attempts.failures;
+    const later = retries.map(({ node, why }) => `${node}: ${why}`).join('; ');
+    const about = { request: this.id, method: this.head.method, outcome, ...first, ...(later !== '' && { later }) };
+    warnRateLimited(this.#services.log, `502 ${first?.node} ${first?.why}`, about, 'responded with 502');
   }
 
   #fail(error: unknown): void {

@@ -22,7 +22,7 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { readOpenFilesMax } from '@limpet/transport';
+import { InputTimeout, readOpenFilesMax } from '@limpet/transport';
 import { VersionPins } from '../affinity/version-pins.ts';
 import { createTrustedProxies, type TrustedProxies } from '../http/addresses.ts';
 import type { ProxyTrust } from '../http/forwarded.ts';
@@ -57,7 +57,7 @@ const oneVersion: VersionPlan = { ...noVersionRules, main: 'v1', versionSlots: {
 interface StateWaiter {
   readonly isMet: () => boolean;
   readonly done: (met: boolean) => void;
-  readonly timer: NodeJS.Timeout;
+  readonly timer: InputTimeout;
 }
 
 /** The settings and views from the supervisor; requests can wait for changes. Keeps the last view when the supervisor is gone. */
@@ -185,7 +185,7 @@ export class ClusterState {
     if (isMet()) return Promise.resolve(true);
     if (ms <= 0 || this.#waiters.size >= waitersMax) return Promise.resolve(false);
     return new Promise((done) => {
-      const timer = setTimeout(() => {
+      const timer = new InputTimeout(() => {
         this.#waiters.delete(waiter);
         done(isMet());
       }, ms);
@@ -212,7 +212,7 @@ export class ClusterState {
   #wake(): void {
     for (const waiter of [...this.#waiters]) {
       if (!waiter.isMet()) continue;
-      clearTimeout(waiter.timer);
+      waiter.timer.clear();
       this.#waiters.delete(waiter);
       waiter.done(true);
     }

@@ -1,14 +1,15 @@
 import type { EventEmitter } from 'node:events';
+import { connect } from 'node:net';
 import type { Member, SetEntry, View } from '@limpet/core';
 import { formatAddress, SwapRemoveSet } from '@limpet/core';
-import { socketPath } from '@limpet/transport';
+import { afterInput, InputTimeout, socketPath } from '@limpet/transport';
 import { namesConnectionAuth } from '../http/response-head.ts';
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { connectTimeoutMs, openAheadMax, queueMax, removedMs, upstreamIdleMs } from '../limits/limits.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import type { InFlightLoad } from '../telemetry/traffic.ts';
 import type { Endpoint, UpstreamClient } from './connection-pool.ts';
-import { ConnectionPool, expectsBody } from './connection-pool.ts';
+import { ConnectionPool, connectOptionsOf, expectsBody } from './connection-pool.ts';
 import { UndiciClient } from './undici-client.ts';
 
 /** Owns the connections to one worker, or to one address of an external upstream, and chooses the client that sends a request there. */
@@ -159,14 +160,23 @@ export class NodeConnections extends UpstreamConnections {
   }
 
   /**
-   * Aborts the attempts at a dead worker without waiting for its sockets, which close only when the kernel has freed its memory (0.2 s per
-   * gigabyte). After two `setImmediate` calls the sockets have been polled, so a response that has not begun by then never will.
+   * Ends the attempts at a dead worker without waiting for its sockets, which close only when the kernel has freed its memory (0.2 s per
+   * gigabyte). Once the sockets have been polled, a response that has not begun never will.
    */
-  abortAttempts(): void {
-    setImmediate(() => {
-      setImmediate(() => {
-        for (const attempt of this.attempts.empty()) attempt.upstreamDied();
+  endAttempts(): void {
+    afterInput(() => {
+      for (const attempt of this.attempts.empty()) attempt.upstreamDied();
+    });
+  }
+
+  /** False if the worker has died or is ending. One that is only busy has its connections queued by the kernel. */
+  isListening(): Promise<boolean> {
+    return new Promise((resolve) => {
+      const socket = connect(connectOptionsOf(this.endpoint), () => {
+        socket.destroy();
+        resolve(true);
       });
+      socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED' && code !== 'ENOENT'));
     });
   }
 }
@@ -249,9 +259,9 @@ export class NodeConnectionTable {
       }
       upstream.inFlightAtDeath = upstream.inFlight;
       this.#byAddress.delete(address);
-      upstream.abortAttempts();
+      upstream.endAttempts();
       upstream.close();
-      setTimeout(() => void upstream.destroy(), removedMs).unref();
+      new InputTimeout(() => void upstream.destroy(), removedMs).unref();
     }
   }
 

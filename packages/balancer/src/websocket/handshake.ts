@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { type ClientRequest, type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
 import httpProxy from 'http-proxy';
 import { lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
@@ -94,9 +95,9 @@ export class WebSocketUpgrade {
       sent.destroy(reason);
     };
     // http-proxy has no timeout for an upstream that accepts and stays silent.
-    const timer = setTimeout(abort, timeoutMs, timeoutError);
+    const timer = new InputTimeout(() => abort(timeoutError), timeoutMs);
     const readHead = (message: IncomingMessage): ResponseHead => {
-      clearTimeout(timer);
+      timer.clear();
       response = message;
       return readResponseHead('GET', message.statusCode ?? 0, message.statusMessage ?? '', message.rawHeaders);
     };
@@ -108,7 +109,7 @@ export class WebSocketUpgrade {
       });
     });
     sent.on('error', (error) => {
-      clearTimeout(timer);
+      timer.clear();
       if (response === null) handler.failed(error);
     });
     sent.on('information', ({ statusCode, rawHeaders }) => {

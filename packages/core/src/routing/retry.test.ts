@@ -27,7 +27,6 @@ const base: RetryInput = {
   declared: false,
   hasSession: false,
   replayable: true,
-  out: false,
   end: { kind: 'unsent' },
   attempts: 1,
   reroutes: 0,
@@ -47,8 +46,6 @@ const died = (back: 'nothing' | 'head' | 'part', suspicion: Suspicion = 'none'):
 /** `again`, its prior and marks; or the outcome, its status and marks. */
 const spell = (next: RetryDecision): string => {
   switch (next.kind) {
-    case 'cut':
-      return 'cut';
     case 'again':
       return `again ${next.prior}${next.wait === 'none' ? '' : ` ${next.wait}`}${next.serial ? ' serial' : ''}`;
     case 'respond':
@@ -105,7 +102,6 @@ describe('the retry rules', () => {
       'again head',
     ],
     ['died, body gone', { method: 'PUT', replayable: false, end: died('nothing'), deaths: 1 }, 'unknown 502'],
-    ['died, something out', { out: true, end: died('part'), deaths: 1 }, 'cut'],
     [
       'died a second time, killed',
       { end: died('nothing'), deaths: 2, cleared: 2, attempts: 2, prior: 'nothing' },
@@ -198,11 +194,6 @@ describe('the retry rules', () => {
       'died, POST declared, body gone',
       { method: 'POST', declared: true, replayable: false, end: died('nothing'), deaths: 1 },
       'unknown 502',
-    ],
-    [
-      'died, POST declared, something out',
-      { method: 'POST', declared: true, out: true, end: died('part'), deaths: 1 },
-      'cut',
     ],
     [
       'suspect alone, POST declared',

@@ -53,7 +53,7 @@ export type AttemptEnd =
   /** The response belongs to another request, or is invalid HTTP. */
   | { readonly kind: 'malformed' };
 
-/** The state of a request after a failed attempt. */
+/** The state of a request after a failed attempt, of whose response the client has nothing. */
 export interface RetryInput {
   readonly method: string;
   /** The client, by an Idempotency-Key, or the operator, by a route, has said that it may run again after a death. */
@@ -62,8 +62,6 @@ export interface RetryInput {
   readonly hasSession: boolean;
   /** The whole body is buffered, so it can be sent again. */
   readonly replayable: boolean;
-  /** Part of the response has been sent to the client. */
-  readonly out: boolean;
   readonly end: AttemptEnd;
   /** Attempts so far that a worker may have run, this one included when something was sent. */
   readonly attempts: number;
@@ -93,8 +91,6 @@ export interface RetryInput {
 export type RetryWait = 'none' | 'refresh' | 'moment' | 'view';
 
 export type RetryDecision =
-  /** The client has part of the response. Abort it, so that the client sees that it is incomplete. */
-  | { readonly kind: 'cut' }
   | {
       readonly kind: 'again';
       readonly prior: PriorResponse | null;
@@ -112,7 +108,6 @@ export type RetryDecision =
 
 export function decideRetry(attempted: RetryInput): RetryDecision {
   const { end, prior } = attempted;
-  if (attempted.out) return { kind: 'cut' };
   switch (end.kind) {
     case 'unsent':
       if (!attempted.replayable) return respond(prior, { isHarmless: isHarmless(attempted) });

@@ -74,7 +74,9 @@ export class MemcachedConnection {
   #connect(): void {
     const socket = connect({ ...this.#host, noDelay: true, keepAlive: true }).unref();
     let why = 'the connection was closed';
-    const timeouts = setTimeout(() => socket.destroy(new Error('it cannot be reached')), connectMs).unref();
+    const late = (): unknown => this.#socket === socket || socket.destroy(new Error('it cannot be reached'));
+    // `setImmediate` lets a connection that was made while the event loop was blocked be noticed first.
+    const timeouts = setTimeout(() => setImmediate(late), connectMs).unref();
     socket.on('connect', () => {
       clearTimeout(timeouts);
       this.#socket = socket;

@@ -158,7 +158,9 @@ async function retry(attempt: () => Promise<unknown>, forMs: number): Promise<un
 
 function send(redis: RedisConnection, key: string, words: RedisArgument[]): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no reply within ${replyMs / 1000} s`)), replyMs).unref();
+    const late = (): void => reject(new Error(`no reply within ${replyMs / 1000} s`));
+    // `setImmediate` lets a reply that arrived while the event loop was blocked be read first.
+    const timer = setTimeout(() => setImmediate(late), replyMs).unref();
     const failed = (error: unknown): void => {
       if (String(error).includes('READONLY')) redis.reconnect?.();
       reject(error);

@@ -1,5 +1,13 @@
 import type { ControlRole, FromSupervisor, ToSupervisor, ViewNumber } from '@limpet/core';
-import { type Link, type LinkHandlers, type LinkListener, listen, socketPath, Verifier } from '@limpet/transport';
+import {
+  InputTimeout,
+  type Link,
+  type LinkHandlers,
+  type LinkListener,
+  listen,
+  socketPath,
+  Verifier,
+} from '@limpet/transport';
 import { type Deferred, defer, within } from './waiting.ts';
 
 export type Hello = ToSupervisor & { readonly kind: 'hello' };
@@ -88,9 +96,9 @@ export class ControlServer {
     const verifier = new Verifier(this.#proofKey);
     let hello: Hello | null = null;
     let peer: ControlPeer | null = null;
-    const timer = setTimeout(() => link.close(), helloMs);
+    const timer = new InputTimeout(() => link.close(), helloMs);
     const admit = (hello: Hello, isProven: boolean): void => {
-      clearTimeout(timer);
+      timer.clear();
       const { role, name, incarnation, seen } = hello;
       const send: ControlPeer['send'] = (message, atOnce = false) => {
         if (!link.send(message)) link.close();
@@ -125,7 +133,7 @@ export class ControlServer {
         // Messages before the proof are dropped. The peer repeats the important ones after its welcome.
       },
       close: () => {
-        clearTimeout(timer);
+        timer.clear();
         if (peer === null) return;
         this.#peers.delete(peer);
         for (const request of this.#pending.values()) if (request.peer === peer) request.reply.resolve(null);

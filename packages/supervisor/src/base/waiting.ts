@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { InputTimeout } from '@limpet/transport';
 
 /** A promise that is settled from outside; only the first time counts. */
 export interface Deferred<T> {
@@ -23,8 +24,8 @@ export function defer<T>(): Deferred<T> {
 /** Resolves with the promise's value, or with `late` after `ms`. */
 export function within<T, Late>(ms: number, promise: Promise<T>, late: Late): Promise<T | Late> {
   const timeout = defer<Late>();
-  const timer = setTimeout(timeout.resolve, ms, late);
-  return Promise.race([promise, timeout.promise]).finally(() => clearTimeout(timer));
+  const timer = new InputTimeout(() => timeout.resolve(late), ms);
+  return Promise.race([promise, timeout.promise]).finally(() => timer.clear());
 }
 
 const pollMs = 10;

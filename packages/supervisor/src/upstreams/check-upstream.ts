@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { explainConnectFailure, type HealthCheck, upstreamOriginOf, upstreamSocketOf } from '@limpet/core';
-import { isOutOfFiles, type TlsTrust } from '@limpet/transport';
+import { InputTimeout, isOutOfFiles, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { isGoodStatus } from '../rules/address-health.ts';
 import type { Resolution } from '../rules/upstream-health.ts';
@@ -28,8 +28,10 @@ export interface CheckFailure {
 
 /** Uses a new connection, to test that the upstream still accepts them. Resolves to null if it is healthy. */
 export async function checkUpstream(upstream: CheckedUpstream, check: HealthCheck): Promise<CheckFailure | null> {
-  const signal = AbortSignal.timeout(check.timeoutMs);
   const client = await open(upstream, check);
+  const timeout = new AbortController();
+  const { signal } = timeout;
+  const timer = new InputTimeout(() => timeout.abort(), check.timeoutMs);
   try {
     const headers = headersOf(check);
     const answer = await client.request({ method: 'GET', path: check.path, headers, signal, reset: true });
@@ -39,6 +41,7 @@ export async function checkUpstream(upstream: CheckedUpstream, check: HealthChec
   } catch (error) {
     return signal.aborted ? lateAfter(check.timeoutMs) : describeFailure(error);
   } finally {
+    timer.clear();
     // Also discards the rest of the body.
     client.destroy().catch(() => {});
   }
@@ -64,16 +67,16 @@ function connectTo({ url, address, trust }: CheckedUpstream, timeoutMs: number, 
   const isName = isIP(hostname) === 0 && !hostname.startsWith('[');
   return new Promise((resolve, reject) => {
     const connected = (): void => {
-      clearTimeout(timer);
+      timer.clear();
       resolve(socket);
     };
     const socket: Socket =
       protocol === 'https:'
         ? connectTls({ ...to, ...trust, ...(isName && { servername: hostname }) }, connected)
         : connect(to, connected);
-    const timer = setTimeout(() => socket.destroy(connectTimeout), timeoutMs);
+    const timer = new InputTimeout(() => socket.destroy(connectTimeout), timeoutMs);
     socket.on('error', (error) => {
-      clearTimeout(timer);
+      timer.clear();
       reject(error);
     });
   });

@@ -1,4 +1,5 @@
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
+import { InputTimeout } from '../process/input-timeout.ts';
 import { every, processPace } from '../process/pace.ts';
 import { dial } from './dial.ts';
 import { type Link, type LinkHandlers, socketPath } from './link.ts';
@@ -37,7 +38,7 @@ export class SupervisorLink {
   readonly #link: Link<FromSupervisor, ToSupervisor>;
   readonly #prover: Prover;
   #welcome: WelcomeKeys | null = null;
-  #orphanTimer: NodeJS.Timeout | null;
+  #orphanTimer: InputTimeout | null;
   #isClosed = false;
   readonly #stopReports: () => void;
 
@@ -55,12 +56,12 @@ export class SupervisorLink {
         // Without a supervisor nobody would wake this process for the work of the others.
         processPace.markActive();
         const orphanMs = this.#isClosed ? 0 : (this.#welcome?.orphanMs ?? 0);
-        if (orphanMs > 0) this.#orphanTimer ??= setTimeout(options.onOrphaned, orphanMs).unref();
+        if (orphanMs > 0) this.#orphanTimer ??= new InputTimeout(options.onOrphaned, orphanMs).unref();
       },
     };
     // The link must not keep a finished app alive. Until the welcome, the timer keeps the process running.
     this.#link = dial(socketPath(options.sockets, 'control'), handlers, { unref: role === 'app' });
-    this.#orphanTimer = setTimeout(options.onOrphaned, welcomeMs);
+    this.#orphanTimer = new InputTimeout(options.onOrphaned, welcomeMs);
     this.#stopReports = every(activityMs, () => processPace.consumeActivity() && this.send({ kind: 'active' }));
   }
 
@@ -106,7 +107,7 @@ export class SupervisorLink {
   }
 
   #cancelOrphanTimer(): void {
-    clearTimeout(this.#orphanTimer ?? undefined);
+    this.#orphanTimer?.clear();
     this.#orphanTimer = null;
   }
 }

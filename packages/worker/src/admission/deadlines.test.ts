@@ -41,7 +41,7 @@ test('fires the other deadlines when one callback throws', () => {
     throw new Error('no');
   });
   deadlines.add(5, () => late.push('other'));
-  expect(() => vi.advanceTimersByTime(20)).toThrow('no');
-  vi.advanceTimersByTime(20);
+  expect(() => vi.advanceTimersByTime(21)).toThrow('no');
+  vi.advanceTimersByTime(21);
   expect(late).toEqual(['other']);
 });

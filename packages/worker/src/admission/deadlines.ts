@@ -1,4 +1,5 @@
 import { type SetEntry, SwapRemoveSet } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
 
 /** The timer's interval: a deadline fires at most this late. */
 const resolutionMs = 20;
@@ -12,13 +13,13 @@ export interface Deadline extends SetEntry {
 /** Timeouts that share one timer. Most waits end almost at once, and a timer for each would cost more than the wait. */
 export class Deadlines {
   readonly #waits = new SwapRemoveSet<Deadline>();
-  #timer: NodeJS.Timeout | null = null;
+  #timer: InputTimeout | null = null;
 
   /** Calls `late` after `waitMs`, unless `cancel` cancels the deadline first. */
   add(waitMs: number, late: () => void): Deadline {
     const due = { untilMs: performance.now() + waitMs, late, at: 0 };
     this.#waits.enter(due);
-    this.#timer ??= setTimeout(() => this.#fireDue(), resolutionMs);
+    this.#timer ??= new InputTimeout(() => this.#fireDue(), resolutionMs);
     return due;
   }
 
@@ -29,7 +30,7 @@ export class Deadlines {
 
   #fireDue(): void {
     // The timer is set first, so that the other deadlines still fire if a callback throws and the app survives.
-    this.#timer = this.#waits.size === 0 ? null : setTimeout(() => this.#fireDue(), resolutionMs);
+    this.#timer = this.#waits.size === 0 ? null : new InputTimeout(() => this.#fireDue(), resolutionMs);
     const now = performance.now();
     for (const due of [...this.#waits]) {
       // An earlier callback may have cancelled this deadline.

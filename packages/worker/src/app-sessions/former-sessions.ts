@@ -10,6 +10,7 @@ import {
   type StoredSession,
   type StoreRules,
 } from '@limpet/session';
+import { InputTimeout } from '@limpet/transport';
 import type { StoreIdentity } from './store-identity.ts';
 
 /** How many of the app's keys are remembered between deriving an id and opening it. */
@@ -218,10 +219,10 @@ export class FormerSessions implements SessionCalls {
     const end = (next: () => void): void => {
       if (!isOver) process.nextTick(next);
       isOver = true;
-      clearTimeout(timer);
+      timer.clear();
     };
     const fail = (error: unknown): void => end(() => (failed ? failed(error) : process.emitWarning(error as Error)));
-    const timer = setTimeout(
+    const timer = new InputTimeout(
       () => fail(new LimpetError('LIMPET_DEADLINE', { ms: deadlineMs, what: 'the session store does not respond' })),
       deadlineMs,
     );

@@ -12,7 +12,7 @@ import {
 } from '@limpet/core';
 import { type Engine, randomRequestId, type SessionHandle, type Verdict } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
-import { dial, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
+import { dial, InputTimeout, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
 import { hasName } from './store-identity.ts';
@@ -180,13 +180,13 @@ export class PrimaryCalls {
     this.#sequence += 1;
     const call = { sequence: this.#sequence, view: numberOf(view), question };
     return new Promise((resolve) => {
-      const timer = setTimeout(() => receive({ sequence: call.sequence, kind: 'failed' }), waitMs);
+      const timer = new InputTimeout(() => receive({ sequence: call.sequence, kind: 'failed' }), waitMs);
       const receive = (reply: Reply): void => {
         if (reply.kind === 'part') {
           onPart(reply.sessions);
           return;
         }
-        clearTimeout(timer);
+        timer.clear();
         pending.delete(call.sequence);
         resolve(reply.kind === 'done' ? (reply.result as Result) : undefined);
       };

@@ -9,7 +9,7 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { SupervisorLink, socketPath, welcomeMs } from '@limpet/transport';
+import { InputTimeout, SupervisorLink, socketPath, welcomeMs } from '@limpet/transport';
 import type { WorkerIdentity } from './identity.ts';
 
 /** The worker's link to the supervisor. It reconnects for as long as the process lives. */
@@ -115,11 +115,11 @@ export class ViewFeed {
     if (this.has(number)) return Promise.resolve(true);
     return new Promise((resolve) => {
       const end = (reached: boolean): void => {
-        clearTimeout(timer);
+        timer.clear();
         unsubscribe();
         resolve(reached);
       };
-      const timer = setTimeout(() => end(false), waitMs);
+      const timer = new InputTimeout(() => end(false), waitMs);
       const unsubscribe = this.subscribe(() => {
         if (this.has(number)) end(true);
       });
