@@ -50,9 +50,10 @@ describe.skipIf(!hasProgram('redis-server'))('beside a machine with connect-redi
       expect(await visitor.ask(cluster, 'length')).toBe('2');
 
       const key = (await ask(redis, 'KEYS', 's*')).split('\n').find((one) => !one.includes('limpet:')) ?? '';
-      await ask(redis, 'EXPIRE', key, '1000');
+      const endsAt = Number(await ask(redis, 'PEXPIRETIME', key));
+      await waitUntil(async () => Number(await ask(redis, 'PTTL', key)) < 3_599_500);
       await Promise.all([ann.ask(cluster, 'me'), bob.ask(cluster, 'me')]);
-      expect(Number(await ask(redis, 'TTL', key))).toBeGreaterThan(1_000);
+      expect(Number(await ask(redis, 'PEXPIRETIME', key))).toBeGreaterThan(endsAt + 400);
 
       // A request that overlaps a sign-out at the other machine does not undo it.
       const held = bob.ask(cluster, 'hold');
@@ -90,6 +91,90 @@ describe.skipIf(!hasProgram('redis-server'))('beside a machine with connect-redi
       await visitor.ask(cluster, 'clear');
       expect(await ann.ask(old, 'me')).toBe('ann');
     }
+  });
+
+  test.each([
+    ["Limpet's ids", {}],
+    ['ids of its own', { OWN_IDS: 'yes' }],
+  ])('an app with %s that never had connect-redis lists and ends only its own sessions', async (_, env) => {
+    const { url, old } = await startOldMachine();
+    const neighbour = await signedIn(old, 'ann');
+    const cluster = await startWithLimpet(['--store', url], { env, nodes: 2 });
+    const [laptop, phone, bob] = [
+      await signedIn(cluster, 'ann'),
+      await signedIn(cluster, 'ann'),
+      await signedIn(cluster, 'bob'),
+    ];
+    expect([await visitor.ask(cluster, 'length'), await laptop.ask(cluster, 'password')]).toEqual(['3', 'changed']);
+    expect([await phone.ask(cluster, 'me'), await visitor.ask(cluster, 'everywhere?user=ann')]).toEqual([
+      'nobody',
+      '1',
+    ]);
+    await visitor.ask(cluster, 'clear');
+    expect([await bob.ask(cluster, 'me'), await neighbour.ask(old, 'me')]).toEqual(['nobody', 'ann']);
+    await waitUntil(() => cluster.output().includes("nothing shows that they are this app's"));
+  });
+
+  test("an app with sessions in Limpet's format leaves alone those of a neighbour that comes later", async () => {
+    const { url, old } = await startOldMachine();
+    const first = await startWithLimpet(['--store', url]);
+    const ann = await signedIn(first, 'ann');
+    await first.stop();
+    const neighbour = await signedIn(old, 'ann');
+    const cluster = await startWithLimpet(['--store', url]);
+    expect([await ann.ask(cluster, 'password'), await visitor.ask(cluster, 'everywhere?user=ann')]).toEqual([
+      'changed',
+      '1',
+    ]);
+    expect(await neighbour.ask(old, 'me')).toBe('ann');
+  });
+
+  test('one cookie from connect-redis lets every machine reach the sessions that it has not been shown', async () => {
+    const { url, old } = await startOldMachine();
+    const [ann, bob] = [await signedIn(old, 'ann'), await signedIn(old, 'bob')];
+    const [first, second] = [await startWithLimpet(['--store', url]), await startWithLimpet(['--store', url])];
+    expect([await ann.ask(first, 'me'), await visitor.ask(second, 'everywhere?user=bob')]).toEqual(['ann', '1']);
+    expect(await bob.ask(old, 'me')).toBe('nobody');
+  });
+
+  test.each([
+    ['overrides the cookie', {}, 900],
+    ['applies to a cookie without maxAge', { NO_MAX_AGE: 'yes' }, 3_600],
+  ])("a session keeps connect-redis' ttl that %s, also when it is moved", async (_, cookie, rememberedSeconds) => {
+    const env = { ...cookie, TTL: '900' };
+    const { redis, url, old } = await startOldMachine(env);
+    const cluster = await startWithLimpet(['--store', url, '--connect-redis', 'share'], { env, nodes: 2 });
+    const keysOf = async (pattern: string) => (await ask(redis, 'KEYS', pattern)).split('\n');
+    const minutesLeft = async (key = '') => Math.ceil(Number(await ask(redis, 'TTL', key)) / 60);
+    const ann = await signedIn(old, 'ann');
+    const [annKey = ''] = await keysOf('sess:*');
+    await visitor.ask(cluster, `rewrite?sid=${annKey.slice('sess:'.length)}`);
+    expect([await ann.ask(old, 'me'), await minutesLeft(annKey)]).toEqual(['new', 15]);
+
+    // Bob's session begins at Limpet, and gets its limit when connect-redis first renews it.
+    const bob = await signedIn(cluster, 'bob');
+    const [bobKey = ''] = await keysOf('sess:limpet_*');
+    await bob.ask(old, 'me');
+    for (const route of ['me', 'click', 'me']) {
+      await bob.ask(cluster, route);
+      expect(await minutesLeft(bobKey)).toBe(15);
+    }
+    const endsAt = Number(await ask(redis, 'PEXPIRETIME', bobKey));
+    await waitUntil(
+      async () =>
+        Number(await ask(redis, 'PEXPIRETIME', bobKey)) - Number(await ask(redis, 'PTTL', bobKey)) > endsAt - 899_000,
+    );
+    await bob.ask(cluster, 'me');
+    expect(Number(await ask(redis, 'PEXPIRETIME', bobKey))).toBeGreaterThan(endsAt);
+    await bob.ask(cluster, 'remember');
+    expect(await minutesLeft(bobKey)).toBe(rememberedSeconds / 60);
+
+    const cy = await signedIn(old, 'cy');
+    const moving = await startWithLimpet(['--store', url, '--connect-redis', 'move'], { env });
+    for (const route of ['me', 'click', 'me']) await cy.ask(moving, route);
+    await moving.stop();
+    const [moved] = await keysOf('limpet:{*');
+    expect(await minutesLeft(moved)).toBeLessThanOrEqual(16);
   });
 
   test("an ACL without connect-redis' keys is named at the start, which fails if the keys were asked for", async () => {

@@ -9,6 +9,7 @@ export type { SessionOptions } from './middleware/options.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
 export { withSession } from './middleware/with-session.ts';
 export type { RedisSite } from './redis/redis-site.ts';
+export { type FormerLife, type FormerSession, sharedIdStart } from './repository/contract.ts';
 export { isStandInId } from './repository/stand-in-id.ts';
 export { Rejection } from './repository/store-errors.ts';
 export type { SchemaOptions } from './request/hidden-attributes.ts';

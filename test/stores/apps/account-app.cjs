@@ -2,15 +2,20 @@
 const session = require('express-session');
 const app = require('express')();
 
-const { CONNECT_REDIS: url, PREFIX: prefix, OWN_IDS: hasOwnIds } = process.env;
+const { CONNECT_REDIS: url, PREFIX: prefix, OWN_IDS: hasOwnIds, TTL: ttl, NO_MAX_AGE: hasNoMaxAge } = process.env;
 let store;
 if (url && !__filename.endsWith('dropped.cjs')) {
   const client = require('redis').createClient({ url });
   client.on('error', () => {}).connect();
-  store = new (require('connect-redis').RedisStore)({ client, prefix });
+  store = new (require('connect-redis').RedisStore)({
+    client,
+    prefix,
+    ttl: ttl && (hasNoMaxAge ? Number(ttl) : () => Number(ttl)),
+  });
 }
 const genid = hasOwnIds && (() => require('node:crypto').randomUUID());
-const options = { secret: 'a secret', resave: false, saveUninitialized: false, cookie: { maxAge: 3_600_000 } };
+const cookie = hasNoMaxAge ? {} : { maxAge: 3_600_000 };
+const options = { secret: 'a secret', resave: false, saveUninitialized: false, cookie };
 app.use(session({ store, genid, ...options }));
 
 const call = (req, method, ...args) =>
@@ -26,6 +31,14 @@ app.get('/in', (req, res) =>
 );
 app.get('/click', (req, res) => res.send(req.session.user ? `${req.session.user} ${++req.session.clicks}` : 'nobody'));
 app.get('/me', (req, res) => res.send(req.session.user ?? 'nobody'));
+app.get('/remember', (req, res) => {
+  req.session.cookie.maxAge = 3_600_000;
+  res.json(++req.session.clicks);
+});
+// Saves the session again without reading it first, as a job may.
+app.get('/rewrite', async (req, res) =>
+  res.json((await call(req, 'set', req.query.sid, { cookie: {}, user: 'new' })) ?? null),
+);
 app.get('/out', (req, res) => req.session.destroy(() => res.send('out')));
 // Ends the user's other sessions. connect-redis lists an array, and a memory store an object.
 app.get('/password', async (req, res) => {

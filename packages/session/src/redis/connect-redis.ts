@@ -1,6 +1,15 @@
+import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FormerSession, FormerStoreSessions, FormerUse, WantedFormerUse } from '../repository/contract.ts';
+import {
+  type FormerLife,
+  type FormerSession,
+  type FormerStoreSessions,
+  type FormerUse,
+  sharedIdStart,
+  type WantedFormerUse,
+} from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
+import { type KeyExpiry, lifeMsMaxOf, showsOwnTtl } from './connect-redis-life.ts';
 import type { RedisApps } from './redis-apps.ts';
 import type { RedisClock } from './redis-clock.ts';
 import type { RedisConnection } from './redis-contract.ts';
@@ -8,10 +17,26 @@ import type { RedisConnection } from './redis-contract.ts';
 /** Longer than a browser keeps any cookie. */
 const closedMs = 400 * 24 * 3_600_000;
 const againMs = 100;
+/** A session without the record of its renewal would count as made by connect-redis. */
+const renewalOutlivesMs = 60_000;
 /** How many sessions' keys are remembered between a read and the request's write. */
 const knownMax = 10_000;
 /** The app's note that has the use and connect-redis' prefix, for all machines. */
 const noteName = 'connect-redis';
+/** The app's note that exists once the keys are known to be its own. */
+const ownerNoteName = 'connect-redis-owner';
+
+/** What a request's write needs to know from its read. */
+interface KnownKey {
+  readonly key: string;
+  readonly lifeMsMax: number;
+  readonly hasCookieLifetime: boolean;
+}
+
+interface FoundSession extends FormerSession, KnownKey {
+  /** The fingerprint of the app that has last saved or renewed the session through Limpet. */
+  readonly app: string | undefined;
+}
 
 export interface ConnectRedisParts {
   readonly redis: () => RedisConnection;
@@ -32,19 +57,32 @@ const sharing = (prefix: string): string =>
 const moving = (prefix: string): string =>
   `Limpet takes the sessions in connect-redis' keys (${prefix}*) for this app's, and moves each out when it is used. If a machine still runs connect-redis, start with --connect-redis share. If those keys are another app's, start with --connect-redis ignore`;
 
-function parse(text: unknown, leftMs: number): FormerSession['session'] | null {
+const leavesAlone = (prefix: string): string =>
+  `store.all, store.clear and sessions.destroyAll leave some sessions in connect-redis' keys (${prefix}*) alone, because nothing shows that they are this app's. If they are, start with --connect-redis share or move`;
+
+const ownTtl =
+  "connect-redis has given sessions a shorter life than their cookie's. They keep it, but a session that begins under Limpet lives as long as its cookie: set the cookie's maxAge to connect-redis' ttl";
+
+/** As in connect-redis, a cookie that gets a lifetime, as by "remember me", replaces the life of a session that had none. */
+function limit(life: FormerLife, known: KnownKey | undefined): { readonly ms: number; readonly lifeMsMax: number } {
+  const isLimited = known !== undefined && (known.hasCookieLifetime || !life.isOfCookie);
+  const lifeMsMax = isLimited ? known.lifeMsMax : Number.POSITIVE_INFINITY;
+  return { ms: Math.max(1, Math.min(life.ms, lifeMsMax)), lifeMsMax };
+}
+
+function parse(text: unknown): { cookie: { expires?: string | null } } | null {
   try {
     const session = JSON.parse(String(text));
-    if (typeof session?.cookie !== 'object' || session.cookie === null) return null;
-    // connect-redis moves only the expiry of its key when a session is used.
-    if (session.cookie.expires && leftMs > 0) session.cookie.expires = new Date(Date.now() + leftMs).toJSON();
-    return session;
+    return typeof session?.cookie === 'object' && session.cookie !== null ? session : null;
   } catch {
     return null;
   }
 }
 
-/** The sessions that connect-redis keeps in this Redis, as JSON: under `sess:`, or under the prefix of the URL. */
+/**
+ * The sessions that connect-redis keeps in this Redis, as JSON: under `sess:`, or under the prefix of the URL. Nothing in such a key names
+ * its app or its lifetime, so each renewal by Limpet records both in a key of Limpet's own.
+ */
 export class ConnectRedisSessions implements FormerStoreSessions {
   use: FormerUse = 'ignore';
   decided: Promise<void> = Promise.resolve();
@@ -55,8 +93,12 @@ export class ConnectRedisSessions implements FormerStoreSessions {
   /** Where this app's sessions have been found. */
   #prefix: string | null = null;
   #hasStore = false;
-  /** The keys of the sessions that were read or written last, by the app's id. */
-  readonly #known = new Map<string, string>();
+  /** All of the keys count as this app's: the operator has said so, or the app has opened a session that connect-redis made. */
+  #isOwner = false;
+  /** A key has shown that connect-redis does not follow the cookie. */
+  #hasOwnTtl = false;
+  /** The sessions that were read or written last, by the app's id. */
+  readonly #known = new Map<string, KnownKey>();
 
   constructor(parts: ConnectRedisParts) {
     this.#parts = parts;
@@ -72,6 +114,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
   decide(wanted: WantedFormerUse): Promise<void> {
     if (wanted === 'ignore') return this.decided;
     [this.#wanted, this.use] = [wanted, wanted === 'auto' ? 'watch' : wanted];
+    this.#isOwner = wanted !== 'auto';
     const attempt = async (): Promise<void> => {
       try {
         await this.#decide();
@@ -123,6 +166,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
   async #note(): Promise<void> {
     if (this.use === 'share') this.#parts.sayOnce(sharing(this.#newPrefix));
     await this.#parts.apps.writeNote(noteName, `${this.use}:${encodeURIComponent(this.#prefix ?? '')}`);
+    if (this.#isOwner) await this.#parts.apps.writeNote(ownerNoteName, 'yes');
   }
 
   async isShared(): Promise<boolean> {
@@ -149,27 +193,30 @@ export class ConnectRedisSessions implements FormerStoreSessions {
       });
       if (!found) continue;
       if (await this.#isClosed(stores)) return null;
-      await this.#foundUnder(prefix);
-      this.#remember(sid, prefix + sid);
+      await this.#foundUnder(prefix, found.app === undefined && !sid.startsWith(sharedIdStart));
+      this.#remember(sid, found);
       return found;
     }
     return null;
   }
 
-  /** The app has asked for a session that is there, so it has used connect-redis. */
-  async #foundUnder(prefix: string): Promise<void> {
-    const before = [this.use, this.#prefix].join();
+  /** The app has asked for a session that is there. Its middleware asks only for the id of a cookie that the app has signed. */
+  async #foundUnder(prefix: string, isFromConnectRedis: boolean): Promise<void> {
+    const state = (): string => [this.use, this.#prefix, this.#isOwner].join();
+    const before = state();
+    this.#isOwner ||= isFromConnectRedis;
     // Another worker may have learned since this one's start that connect-redis still runs.
     if (this.#wanted === 'auto' && this.use !== 'share' && (this.use === 'watch' || (await this.isShared())))
       this.use = 'share';
     this.#prefix ??= prefix;
+    if (this.#isOwner && this.#hasOwnTtl) this.#parts.sayOnce(ownTtl);
     if (this.use === 'move' && this.#wanted === 'auto') this.#parts.sayOnce(moving(prefix));
-    if ([this.use, this.#prefix].join() !== before) await this.#note();
+    if (state() !== before) await this.#note();
   }
 
-  #remember(sid: string, key: string): void {
+  #remember(sid: string, { key, lifeMsMax, hasCookieLifetime }: KnownKey): void {
     this.#known.delete(sid);
-    this.#known.set(sid, key);
+    this.#known.set(sid, { key, lifeMsMax, hasCookieLifetime });
     if (this.#known.size > knownMax) this.#known.delete(this.#known.keys().next().value as string);
   }
 
@@ -177,24 +224,60 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     return this.#known.has(sid);
   }
 
-  async save(sid: string, json: string, lifeMs: number, mustExist: boolean): Promise<boolean> {
+  async save(sid: string, json: string, life: FormerLife, mustExist: boolean): Promise<boolean> {
+    const known = this.#known.get(sid);
     const key = this.#keyOf(sid);
-    const reply = await this.#send(key, 'SET', json, 'PX', String(Math.max(1, lifeMs)), ...(mustExist ? ['XX'] : []));
-    this.#remember(sid, key);
-    return reply !== null;
+    const { ms, lifeMsMax } = limit(life, known);
+    const set = (...how: string[]): Promise<unknown> => this.#send(key, 'SET', json, ...how);
+    if (known === undefined) {
+      // The limit of a session that was not read is unknown, so it keeps its expiry. A read first would let a later call overtake this one.
+      const [kept, made] = await Promise.all([set('XX', 'KEEPTTL'), mustExist ? null : set('NX', 'PX', String(ms))]);
+      if (made === null) return kept !== null;
+    } else if ((await set('PX', String(ms), ...(mustExist ? ['XX'] : []))) === null) return false;
+    this.#remember(sid, { key, lifeMsMax, hasCookieLifetime: life.isOfCookie });
+    await this.#recordRenewal(key, ms, lifeMsMax);
+    return true;
   }
 
-  async prolong(sid: string, lifeMs: number): Promise<boolean> {
-    const endsAt = String(Math.floor(Date.now() + this.#parts.clock.aheadMs + lifeMs));
-    return (await this.#send(this.#keyOf(sid), 'PEXPIREAT', endsAt)) === 1;
+  async prolong(sid: string, life: FormerLife): Promise<boolean> {
+    const known = this.#known.get(sid) ?? (await this.#read(this.#newPrefix, sid));
+    if (known === null) return false;
+    const { ms, lifeMsMax } = limit(life, known);
+    const [reply] = await Promise.all([
+      this.#send(known.key, 'PEXPIREAT', String(this.#redisNow() + ms)),
+      this.#recordRenewal(known.key, ms, lifeMsMax),
+    ]);
+    return reply === 1;
+  }
+
+  /** The session works without this record, so a full Redis must not fail the request. */
+  #recordRenewal(key: string, ms: number, lifeMsMax: number): Promise<unknown> {
+    const text = `${this.#parts.apps.own} ${this.#redisNow() + ms} ${lifeMsMax}`;
+    return this.#send(this.#renewalKey(key), 'SET', text, 'PX', String(ms + renewalOutlivesMs)).catch(() => {});
+  }
+
+  #renewalKey(key: string): string {
+    return `${this.#parts.ownPrefix}renewal:${createHash('sha256').update(key).digest('base64url').slice(0, 27)}`;
+  }
+
+  #redisNow(): number {
+    return Math.floor(Date.now() + this.#parts.clock.aheadMs);
   }
 
   remove(sid: string): Promise<unknown> {
-    return this.#send(this.#keyOf(sid), 'DEL');
+    return this.#delete(this.#keyOf(sid));
+  }
+
+  async #delete(key: string): Promise<unknown> {
+    const [reply] = await Promise.all([
+      this.#send(key, 'DEL'),
+      this.#send(this.#renewalKey(key), 'DEL').catch(() => {}),
+    ]);
+    return reply;
   }
 
   #keyOf(sid: string): string {
-    return this.#known.get(sid) ?? this.#newPrefix + sid;
+    return this.#known.get(sid)?.key ?? this.#newPrefix + sid;
   }
 
   async *list(stores: readonly string[]): AsyncGenerator<FormerSession> {
@@ -202,11 +285,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     if (this.use === 'ignore' || !this.#hasStore || (await this.#isClosed(stores))) return;
     try {
       await this.#readNote();
-      for await (const found of this.#scan()) {
-        if (this.use !== 'share' && this.#wanted === 'auto')
-          this.#parts.sayOnce(moving(found.key.slice(0, -found.sid.length)));
-        yield found;
-      }
+      yield* this.#scanOwn();
     } catch (error) {
       if (!isDenial(error) || this.use === 'share') throw error;
       this.#sayDenied(error);
@@ -219,7 +298,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     if (this.#wanted === 'auto' && this.use !== 'share' && (await this.isShared())) this.use = 'share';
     if (this.use === 'share') {
       const removals = [];
-      for await (const found of this.#scan())
+      for await (const found of this.#scanOwn())
         if (isOwn(found.sid))
           removals.push(
             found.remove().then(
@@ -248,7 +327,19 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     return (await Promise.all(stores.map(ask))).some(Boolean);
   }
 
-  async *#scan(): AsyncGenerator<FormerSession & { readonly key: string }> {
+  /** Another app may keep its sessions under the same prefix, and to end those is worse than to miss some of this one. */
+  async *#scanOwn(): AsyncGenerator<FoundSession> {
+    const { apps, sayOnce } = this.#parts;
+    this.#isOwner ||= (await apps.readNote(ownerNoteName)) !== undefined;
+    const owns = await apps.owns();
+    for await (const found of this.#scan()) {
+      const { app, sid, key } = found;
+      if (this.#isOwner || (app === undefined ? sid.startsWith(sharedIdStart) : owns(app))) yield found;
+      else sayOnce(leavesAlone(key.slice(0, -sid.length)));
+    }
+  }
+
+  async *#scan(): AsyncGenerator<FoundSession> {
     for (const prefix of this.#searched) {
       for await (const keys of this.#keys(prefix)) {
         // The prefix of the URL also has Limpet's own keys, and may have all other keys of the app.
@@ -268,19 +359,41 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     }
   }
 
-  async #read(prefix: string, sid: string): Promise<(FormerSession & { readonly key: string }) | null> {
+  async #read(prefix: string, sid: string): Promise<FoundSession | null> {
     const key = prefix + sid;
-    // Another program may have a key of another type there.
-    const [text, leftMs] = await Promise.all([
+    const [idleSeconds, text, leftMs, renewal] = await Promise.all([
+      // First, because GET resets it. Redis refuses it under an LFU policy.
+      this.#parts
+        .redis()
+        .send(key, true, ['OBJECT', 'IDLETIME', key])
+        .catch(() => 0),
+      // Another program may have a key of another type there.
       this.#send(key, 'GET').catch((error) => (String(error).includes('WRONGTYPE') ? null : Promise.reject(error))),
-      this.#send(key, 'PTTL').catch(() => 0),
+      this.#send(key, 'PTTL').then(Number, (error) => (isDenial(error) ? -1 : Promise.reject(error))),
+      this.#send(this.#renewalKey(key), 'GET').catch((error) => (isDenial(error) ? null : Promise.reject(error))),
     ]);
-    const session = parse(text, Number(leftMs));
+    const session = parse(text);
+    // The key has expired between the two commands.
+    if (session === null || leftMs === -2) return null;
+    const { cookie } = session;
+    const [app, endsAt, lifeMsMax] = renewal ? String(renewal).split(' ') : [];
+    const expiry: KeyExpiry = {
+      nowMs: Date.now(),
+      leftMs,
+      // Redis counts whole seconds, and may count one too many.
+      unusedMs: Math.max(0, Number(idleSeconds) - 1) * 1_000,
+      cookieEndsAt: cookie.expires ? Date.parse(cookie.expires) : null,
+      renewal: renewal ? { endsAt: Number(endsAt) - this.#parts.clock.aheadMs, lifeMsMax: Number(lifeMsMax) } : null,
+    };
+    this.#hasOwnTtl ||= showsOwnTtl(expiry);
+    // connect-redis moves only the expiry of its key when a session is used.
+    if (cookie.expires && leftMs > 0) cookie.expires = new Date(Date.now() + leftMs).toJSON();
     const remove = (): Promise<unknown> =>
-      this.#send(key, 'DEL').catch((error) =>
+      this.#delete(key).catch((error) =>
         isDenial(error) && this.use !== 'share' ? this.#sayDenied(error) : Promise.reject(error),
       );
-    return session && { sid, key, session, remove };
+    const life = { lifeMsMax: lifeMsMaxOf(expiry, this.#hasOwnTtl), hasCookieLifetime: expiry.cookieEndsAt !== null };
+    return { sid, key, session: session as FormerSession['session'], app, ...life, remove };
   }
 
   #sayDenied(error: unknown): undefined {

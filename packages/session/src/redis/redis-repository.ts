@@ -19,7 +19,7 @@ import { departedField, RedisDeparture } from './redis-departure.ts';
 import { idField, sealId, unsealId } from './redis-ids.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
 import { assertServesAllKeys } from './redis-mode.ts';
-import { copyMarkScript, endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
+import { copyMarkScript, endScript, extendScript, type ScriptCall, tableScript, writeScript } from './redis-scripts.ts';
 
 const markerLifeMs = 300_000;
 /** The shortest time between two reconnects to a server that stays read-only. */
@@ -29,6 +29,8 @@ const announceEveryMs = 10_000;
 const markField = 'mark';
 /** How many sessions `endAll` checks concurrently. */
 const keysPerScript = 100;
+
+const replacesNone = { replacedMark: '', replacedEndsAt: '', replacedFields: [] };
 
 const otherKeys =
   'another cluster uses this Redis with other session keys, so its users are signed out here: if it runs the same app, give both the same --secret-file; if not, add ?prefix=<name>: to the URL of one';
@@ -74,7 +76,8 @@ export class RedisRepository implements RepositoryClient {
     const table = `${prefix}apps`;
     this.#apps = new RedisApps(keys, {
       read: async () => new Map([...(await this.#hash(table))].map(([field, value]) => [field, String(value)])),
-      write: (fields) => this.#run(tableScript, [table], [this.#time(Date.now() + appKeptMs), ...fields.flat()]),
+      write: (fields) =>
+        this.#run(tableScript({ endsAt: this.#time(Date.now() + appKeptMs), fields: fields.flat() }), [table]),
       now: () => this.#clock.now(),
     });
     this.#departure = new RedisDeparture(this.#apps);
@@ -119,7 +122,7 @@ export class RedisRepository implements RepositoryClient {
   async depart(): Promise<void> {
     await this.#departure.announce();
     for await (const keys of this.#ownKeys())
-      await Promise.all(keys.map((key) => this.#run(copyMarkScript, [key], [departedField])));
+      await Promise.all(keys.map((key) => this.#run(copyMarkScript({ field: departedField }), [key])));
   }
 
   async #hasSessions(): Promise<boolean> {
@@ -173,23 +176,34 @@ export class RedisRepository implements RepositoryClient {
     if (this.#clock.isUnknown) await this.#clock.measure();
     const { from, mark, set, remove, isWhole, endsAt, replaces } = write;
     const keys = [this.nameOf(id), ...(replaces === null ? [] : [this.nameOf(replaces.id)])];
-    const words = [from ?? '', mark, this.#time(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
-    const replaced =
-      replaces === null ? [] : [replaces.mark, this.#time(replaces.endsAt), ...this.#words(replaces.set)];
-    const reply = await this.#run(writeScript, keys, [
-      ...words,
-      String(set.size + 2),
-      ...this.#idWords(id, keys[0] as string),
-      ...this.#words(set),
-      ...replaced,
-    ]);
+    const call = writeScript({
+      expectedMark: from ?? '',
+      mark,
+      endsAt: this.#time(endsAt),
+      extent: isWhole ? 'whole' : 'change',
+      removed: [...remove],
+      fields: [...this.#idWords(id, keys[0] as string), ...this.#words(set)],
+      ...(replaces === null
+        ? replacesNone
+        : {
+            replacedMark: replaces.mark,
+            replacedEndsAt: this.#time(replaces.endsAt),
+            replacedFields: this.#words(replaces.set),
+          }),
+    });
+    const reply = await this.#run(call, keys);
     return reply === 1 ? 'done' : 'conflict';
   }
 
   async extend(id: SessionId, { endsAt, set, idleTimeout }: RecordedUse): Promise<string | null> {
-    const words = [this.#time(endsAt), idleTimeoutField, idleTimeout ? word(idleTimeout) : '', ...this.#words(set)];
     const key = this.nameOf(id);
-    const reply = await this.#run(extendScript, [key], [...words, ...this.#idWords(id, key)]);
+    const call = extendScript({
+      endsAt: this.#time(endsAt),
+      idleField: idleTimeoutField,
+      idleTimeout: idleTimeout ? word(idleTimeout) : '',
+      fields: [...this.#words(set), ...this.#idWords(id, key)],
+    });
+    const reply = await this.#run(call, [key]);
     return reply === null || reply === undefined ? null : String(reply);
   }
 
@@ -277,8 +291,8 @@ export class RedisRepository implements RepositoryClient {
   async #end(key: string, hash: ReadonlyMap<string, Buffer>, endsAt: number): Promise<boolean> {
     const lifeMs = readIdleTimeout(hash.get(idleTimeoutField)) ?? 0;
     // A unique version stamp, so that every process that has cached the session notices the change.
-    const name = `ended-${randomBytes(12).toString('hex')}`;
-    const reply = await this.#run(endScript, [key], [name, this.#time(endsAt + lifeMs)]);
+    const versionName = `ended-${randomBytes(12).toString('hex')}`;
+    const reply = await this.#run(endScript({ versionName, endsAt: this.#time(endsAt + lifeMs) }), [key]);
     // Redis tells only the others.
     this.#listener.changed(key);
     return reply === 1;
@@ -324,36 +338,34 @@ export class RedisRepository implements RepositoryClient {
   async #createMarker(lifeMs: number): Promise<string> {
     if (this.#clock.isUnknown) await this.#clock.measure();
     const key = `${this.#prefix}marker:${randomBytes(12).toString('base64url')}`;
-    await this.#run(
-      writeScript,
-      [key],
-      ['', 'marker', lifeMs === 0 ? '1' : this.#time(Date.now() + lifeMs), '1', '1', markField, '0'],
-    );
+    const endsAt = lifeMs === 0 ? '1' : this.#time(Date.now() + lifeMs);
+    const write = { expectedMark: '', mark: 'marker', endsAt, extent: 'whole', removed: [markField], fields: [] };
+    await this.#run(writeScript({ ...write, ...replacesNone }), [key]);
     return key;
   }
 
   async #extendMarker(key: string): Promise<boolean> {
-    return (
-      (await this.#run(extendScript, [key], [this.#time(Date.now() + markerLifeMs), idleTimeoutField, ''])) !== null
-    );
+    const endsAt = this.#time(Date.now() + markerLifeMs);
+    const call = extendScript({ endsAt, idleField: idleTimeoutField, idleTimeout: '', fields: [] });
+    return (await this.#run(call, [key])) !== null;
   }
 
   /** After READONLY the script runs once more on a new connection: the DNS name or the proxy may lead to the new master by now. */
-  async #run(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+  async #run(call: ScriptCall, keys: readonly string[]): Promise<unknown> {
     try {
-      return await this.#runOnce(script, keys, words);
+      return await this.#runOnce(call, keys);
     } catch (error) {
       const isDemoted = error instanceof Rejection && error.reason === 'store-read-only';
       const isDue = performance.now() > this.#reconnectedAtMs + reconnectEveryMs;
       if (!isDemoted || !isDue || this.#redis.reconnect === undefined) throw error;
       this.#reconnecting ??= this.#reconnect();
-      return await this.#runOnce(script, keys, words);
+      return await this.#runOnce(call, keys);
     }
   }
 
-  async #runOnce(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+  async #runOnce(call: ScriptCall, keys: readonly string[]): Promise<unknown> {
     if (this.#reconnecting !== null) await this.#reconnecting;
-    const reply = this.#evaluate(script, keys, words);
+    const reply = this.#evaluate(call, keys);
     this.#inFlight.add(reply);
     try {
       return await reply;
@@ -373,7 +385,7 @@ export class RedisRepository implements RepositoryClient {
   }
 
   /** Tries EVALSHA first. A new or restarted server does not know the script and gets its text. */
-  async #evaluate({ sha, text }: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+  async #evaluate({ sha, text, words }: ScriptCall, keys: readonly string[]): Promise<unknown> {
     const [key = ''] = keys;
     const rest = [String(keys.length), ...keys, ...words];
     try {

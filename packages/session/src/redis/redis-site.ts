@@ -14,27 +14,35 @@ const replyMs = 3_000;
 const claimMs = 15_000;
 const entriesPerRead = 200;
 
-/** Gives `key` to the machine ARGV[1] for ARGV[2] milliseconds, with only such commands as sessions need. */
+const holdArguments = { machine: 'text', lifeMs: 'text' } as const;
+
+/** Gives `key` to `machine` for `lifeMs`, with only such commands as sessions need. */
 const hold = `
 local time = call('TIME')
 local function hold(key)
-  call('HSET', key, 'machine', ARGV[1])
-  call('PEXPIREAT', key, string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2]))
+  call('HSET', key, 'machine', machine)
+  call('PEXPIREAT', key, string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000) + lifeMs))
 end`;
 
 /** KEYS: one for each session key, so that machines exclude each other while those are replaced. */
-const claimScript = script(`${hold}
+const claimScript = script(
+  holdArguments,
+  `${hold}
 for _, key in ipairs(KEYS) do
-  if (call('HGET', key, 'machine') or ARGV[1]) ~= ARGV[1] then return 0 end
+  if (call('HGET', key, 'machine') or machine) ~= machine then return 0 end
 end
 for _, key in ipairs(KEYS) do hold(key) end
-return 1`).text;
+return 1`,
+);
 
 /** Returns the machine that ran it last. */
-const visitScript = script(`${hold}
+const visitScript = script(
+  holdArguments,
+  `${hold}
 local last = call('HGET', KEYS[1], 'machine')
 hold(KEYS[1])
-return last`).text;
+return last`,
+);
 
 export interface SiteOptions {
   /** The same in all processes of this cluster, and in no other. */
@@ -118,8 +126,9 @@ export class RedisSite {
     }
   }
 
-  async #run(text: string, keys: readonly string[], lifeMs: number): Promise<unknown> {
-    const words = ['EVAL', text, String(keys.length), ...keys, this.#machine, String(Math.ceil(lifeMs))];
+  async #run(holdScript: typeof claimScript, keys: readonly string[], lifeMs: number): Promise<unknown> {
+    const call = holdScript({ machine: this.#machine, lifeMs: String(Math.ceil(lifeMs)) });
+    const words = ['EVAL', call.text, String(keys.length), ...keys, ...call.words];
     return send(await this.#redis, keys[0] ?? '', words).catch((error) =>
       Promise.reject(classifyError(error, this.#prefix)),
     );

@@ -54,9 +54,21 @@ export type WantedFormerUse = 'auto' | 'share' | 'move' | 'ignore';
 /** `watch`: Redis has had no sessions at all. The first that the app opens in connect-redis' keys makes it `share`. */
 export type FormerUse = 'watch' | 'share' | 'move' | 'ignore';
 
+/** Begins the ids that Limpet makes for connect-redis' keys. */
+export const sharedIdStart = 'limpet_';
+
+/** How long the app wants a session to live from now on. */
+export interface FormerLife {
+  readonly ms: number;
+  /** Whether the session's cookie has a lifetime. */
+  readonly isOfCookie: boolean;
+}
+
 export interface FormerSession {
   readonly sid: string;
   readonly session: StoredSession;
+  /** The life that connect-redis has given the session; infinite if its cookie alone decides. */
+  readonly lifeMsMax: number;
   remove(): Promise<unknown>;
 }
 
@@ -74,11 +86,11 @@ export interface FormerStoreSessions {
   find(sid: string, stores: readonly string[]): Promise<FormerSession | null>;
   /** Whether this process has lately found or saved the session. */
   knows(sid: string): boolean;
-  /** These two resolve with false if the session must exist, and does not. */
-  save(sid: string, json: string, lifeMs: number, mustExist: boolean): Promise<boolean>;
-  prolong(sid: string, lifeMs: number): Promise<boolean>;
+  /** These two give at most `lifeMsMax`. They resolve with false if the session must exist, and does not. */
+  save(sid: string, json: string, life: FormerLife, mustExist: boolean): Promise<boolean>;
+  prolong(sid: string, life: FormerLife): Promise<boolean>;
   remove(sid: string): Promise<unknown>;
-  /** Yields some sessions perhaps twice. */
+  /** Yields only sessions that are known to be this app's, and some perhaps twice. */
   list(stores: readonly string[]): AsyncIterable<FormerSession>;
   /** `find` returns none of the present sessions for this store any more. */
   clear(store: string, isOwn: (sid: string) => boolean): Promise<void>;

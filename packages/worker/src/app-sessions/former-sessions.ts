@@ -3,12 +3,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError, type SessionId } from '@limpet/core';
 import {
   type Engine,
+  type FormerLife,
+  type FormerSession,
   Rejection,
   type RepositoryEngine,
   SessionStore,
   type StoreCallback,
   type StoredSession,
   type StoreRules,
+  sharedIdStart,
 } from '@limpet/session';
 import { InputTimeout } from '@limpet/transport';
 import type { StoreIdentity } from './store-identity.ts';
@@ -35,9 +38,6 @@ export interface FormerSessionsOptions {
   readonly deadlineMs: number;
 }
 
-/** Begins the ids that Limpet makes for connect-redis' keys. A digest of the store follows, so that no other store opens them. */
-const sharedIdStart = 'limpet_';
-
 /**
  * The sessions of an app that has dropped connect-redis. While the keys are shared, this reads and writes them as connect-redis does, so
  * there is one copy of each session, which both sides see. Afterwards it moves each session into Limpet's format at its next use.
@@ -46,7 +46,8 @@ export class FormerSessions implements SessionCalls {
   readonly #options: FormerSessionsOptions;
   readonly #former: FormerStore;
   readonly #sessions: SessionStore;
-  readonly #mover: SessionStore;
+  readonly #moverRules: StoreRules;
+  /** It has a digest of the store, so that no other store opens these sessions. */
   readonly #idStart: string;
   readonly #keys = new Map<SessionId, string>();
   /** The ids that the app has destroyed, until `takeOver` has looked for them. */
@@ -63,7 +64,7 @@ export class FormerSessions implements SessionCalls {
     this.#options = options;
     this.#former = options.former;
     this.#sessions = options.sessions;
-    this.#mover = new SessionStore({ ...rules, engine: () => careful, sharesObjects: false });
+    this.#moverRules = { ...rules, engine: () => careful, sharesObjects: false };
     this.#idStart = sharedIdStart + createHash('sha256').update(identity.place).digest('hex').slice(0, 8);
     this.#former.adopted();
   }
@@ -202,10 +203,11 @@ export class FormerSessions implements SessionCalls {
     this.#sessions.destroy(sid, done);
   }
 
-  #lifeOf(sid: string, session: StoredSession): number {
+  #lifeOf(sid: string, session: StoredSession): FormerLife {
     const { rules, idleMs } = this.#options;
     const expires = session?.cookie?.expires;
-    return Math.ceil(rules.lifeOf?.(session, sid) ?? (expires ? Number(new Date(expires)) - Date.now() : idleMs));
+    const ms = rules.lifeOf?.(session, sid) ?? (expires ? Number(new Date(expires)) - Date.now() : idleMs);
+    return { ms: Math.ceil(ms), isOfCookie: Boolean(expires) };
   }
 
   /** Repeats `work` after a lost connection, until the deadline. The app's callbacks run outside the promise, so that their errors are its own. */
@@ -249,12 +251,22 @@ export class FormerSessions implements SessionCalls {
     const found = this.#ending.has(sid) || this.#use === 'move' ? await this.#find(sid) : null;
     const isEnding = this.#ending.delete(sid);
     if (found === null || (!isEnding && this.#use !== 'move')) return false;
-    if (this.#options.repository.record(id) === null)
-      await new Promise((resolve, reject) =>
-        this.#mover.set(sid, found.session, (error) => (error ? reject(error) : resolve(null))),
-      );
+    if (this.#options.repository.record(id) === null) await this.#move(sid, found);
     await found.remove();
     return true;
+  }
+
+  /** A session keeps the idle timeout that it is created with, for as long as the settings of its cookie stay the same. */
+  #move(sid: string, { session, lifeMsMax }: FormerSession): Promise<unknown> {
+    const maxAge = session.cookie?.originalMaxAge;
+    const isLimited = lifeMsMax < (maxAge ?? this.#options.idleMs);
+    const limit = maxAge ? { lifeOf: () => lifeMsMax } : { idle: { ...this.#moverRules.idle, ms: lifeMsMax } };
+    const mover = new SessionStore({ ...this.#moverRules, ...(isLimited && limit) });
+    // As the middleware renews it. Any other expiry would count as a setting, which the next request changes.
+    if (isLimited && maxAge) Object.assign(session.cookie, { expires: new Date(Date.now() + maxAge) });
+    return new Promise((resolve, reject) =>
+      mover.set(sid, session, (error) => (error ? reject(error) : resolve(null))),
+    );
   }
 
   /** The store's sessions in connect-redis' keys, by the app's ids. */
