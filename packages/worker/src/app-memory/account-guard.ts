@@ -39,7 +39,7 @@ type Done = (error: unknown, result?: unknown) => void;
 interface Authenticator {
   serializeUser(user: unknown, request?: SessionRequest, done?: Done): unknown;
   deserializeUser(id: unknown, request?: SessionRequest, done?: Done): unknown;
-  readonly registerUserSerializer?: unknown;
+  registerUserDeserializer?(deserializer: unknown): unknown;
 }
 
 /** Takes the outcome of a lookup, and returns the user that the app gets. */
@@ -62,6 +62,9 @@ export class AccountGuard {
   #hasCheckedNumber = false;
   /** A lookup has used a socket or a file, or a user was found in a file. */
   #hasStoredAccounts = false;
+  /** The first authenticator that has got a function for lookups. With several, one id may rightly mean several people. */
+  #authenticator: Authenticator | null = null;
+  #hasSeveral = false;
 
   /** `isKept`: whether Limpet keeps the sessions of this store. */
   constructor(findings: MemoryFindings, signs: StorageSigns, isKept: (store: object) => boolean) {
@@ -73,8 +76,12 @@ export class AccountGuard {
   /** Call before the first authenticator is made, which binds these methods. */
   guardPassport(prototype: Authenticator): void {
     const guard = this;
-    const { serializeUser, deserializeUser } = prototype;
-    if (prototype.registerUserSerializer !== undefined) {
+    const { serializeUser, deserializeUser, registerUserDeserializer } = prototype;
+    if (registerUserDeserializer !== undefined) {
+      prototype.registerUserDeserializer = function (deserializer) {
+        guard.#onRegister(this);
+        return registerUserDeserializer.call(this, deserializer);
+      };
       // Here the session is replaced after `serializeUser`, so the digest is written when the sign-in is done (`guardFastifySignIn`).
       prototype.deserializeUser = async function (id, request) {
         const end = guard.#beginLookup(id, request);
@@ -96,6 +103,7 @@ export class AccountGuard {
       });
     };
     prototype.deserializeUser = function (id, request, done) {
+      if (typeof id === 'function') guard.#onRegister(this);
       const end = typeof done === 'function' ? guard.#beginLookup(id, request) : null;
       if (end === null) return deserializeUser.call(this, id, request, done);
       return deserializeUser.call(this, id, request, (error, user) => done?.(error, end(error, user)));
@@ -122,8 +130,17 @@ export class AccountGuard {
     return true;
   }
 
+  #onRegister(authenticator: Authenticator): void {
+    this.#authenticator ??= authenticator;
+    this.#hasSeveral ||= authenticator !== this.#authenticator;
+  }
+
+  /** Null if the guard leaves the request alone. */
   #sessionOf(request: SessionRequest | undefined): SessionData | null {
-    return request?.sessionStore && this.#isKept(request.sessionStore) ? (request.session ?? null) : null;
+    const session = request?.sessionStore && this.#isKept(request.sessionStore) ? (request.session ?? null) : null;
+    // An app may make its authenticators on demand, so the next process may have only one when it reads this session.
+    if (session !== null && this.#hasSeveral) Reflect.deleteProperty(session, attribute);
+    return this.#hasSeveral ? null : session;
   }
 
   #onSignIn(request: SessionRequest | undefined, id: unknown, user: unknown): void {

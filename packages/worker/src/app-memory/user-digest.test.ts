@@ -27,6 +27,10 @@ test.each([
   ['new names and the same time', { name: 'Ann', createdAt: new Date(5) }, { name: 'Anna', createdAt: new Date(5) }],
   ['a hash that is made at each start', { name: 'Ann', password: hash('a') }, { name: 'Ann', password: hash('b') }],
   ['a lookup with other fields and case', { email: 'Ann@a.test', nick: 'a' }, { email: 'ann@a.test', name: 'Ann' }],
+  ["a provider's profile and an account", { username: 'ann42', displayName: 'Ann Lee' }, { username: 'ann' }],
+  ['a profile and a text', { username: 'ann' }, 'ann@a.test'],
+  ['a text and an account', 'ann@a.test', { username: 'ann' }],
+  ['a name and the id itself', 'ann', 1],
 ])('sees the same person with %s', (_, before, now) => {
   expect(isOther(before, now)).toBe(false);
 });

@@ -6,7 +6,7 @@ const paths = (list: string): readonly string[][] => list.split(' ').map((path) 
 const fields = {
   /** No two accounts share one of these. */
   handle: paths(
-    'username userName user_name login email mail emailAddress email_address handle phone sub googleId githubId facebookId local.email local.username emails.0.value profile.id google.id facebook.id',
+    'username userName user_name login email mail emailAddress email_address handle phone sub googleId githubId facebookId local.email local.username emails.0.value profile.id google.id facebook.id itself',
   ),
   /** Two people may share these. */
   name: paths(
@@ -29,9 +29,10 @@ function textOf(value: unknown): string {
   return typeof json === 'string' ? json.toLowerCase() : '';
 }
 
+/** A user that is only a text has the field `itself`, because nothing says which of its names that text is. */
 const textAt = (user: unknown, path: readonly string[]): string =>
   textOf(
-    path.reduce((value: unknown, name) => Object(value)[name], typeof user === 'object' ? user : { username: user }),
+    path.reduce((value: unknown, name) => Object(value)[name], typeof user === 'object' ? user : { itself: user }),
   );
 
 /** The user's handles and names, in lower case. */
@@ -47,6 +48,7 @@ export const isCounter = (id: unknown): boolean =>
  * has. Null if none of them names the user.
  */
 export function digestUser(id: unknown, user: unknown): string | null {
+  if (typeof user !== 'object' && textOf(user) === textOf(id)) return null;
   const parts = [digestOf(JSON.stringify(id))];
   for (const [kind, list] of Object.entries(fields)) {
     if (kind === 'proof' && parts.length === 1) return null;
@@ -58,15 +60,19 @@ export function digestUser(id: unknown, user: unknown): string | null {
   return parts.join(' ');
 }
 
-/** Whether the same id now means another person. Only fields that both have count: a sign-in may know others than a later lookup. */
+const nameFieldsOf = (digest: string): string => String(digest.match(/ [hn]\d+:/g));
+
+/**
+ * Whether the same id now means another person. Users with other fields are not compared: a sign-in may have a provider's profile, and a
+ * lookup the app's own account.
+ */
 export function isOtherUser(before: string, now: string): boolean {
   const [id, ...parts] = before.split(' ');
-  if (!now.startsWith(`${id} `)) return false;
-  const common = (kind: string): string[] =>
-    parts.filter((part) => part.startsWith(kind) && now.includes(` ${part.split(':')[0]}:`));
+  if (!now.startsWith(`${id} `) || nameFieldsOf(before) !== nameFieldsOf(now)) return false;
+  const ofKind = (kind: string): string[] => parts.filter((part) => part.startsWith(kind));
   const isKept = (part: string): boolean => now.includes(` ${part}`);
-  if (common('p').some(isKept)) return false;
-  return common('h').length > 0 ? !common('h').some(isKept) : !common('n').every(isKept);
+  if (ofKind('p').some(isKept)) return false;
+  return ofKind('h').length > 0 ? !ofKind('h').some(isKept) : !ofKind('n').every(isKept);
 }
 
 /** Whether any name is in both digests, in whichever field. */
