@@ -4,6 +4,7 @@ import {
   Repository,
   type SessionLimits,
   type VersionPlan,
+  type ViewNumber,
   type WelcomeKeys,
 } from '@limpet/core';
 import { type ClientLimits, clientLimitOptions } from './options/client-limit-options.ts';
@@ -155,6 +156,8 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly sessionLog?: { readonly folder: string; readonly bytesMax?: number };
   /** Balancer: how long requests wait for a start while no node is ready, in addition to their deadline. */
   readonly startWaitMs?: number;
+  /** Balancer: the view in which the only node was last told to restart. A request that the node does not take waits for a later view. */
+  readonly lastView?: ViewNumber;
   /** Balancer: changes when the app's code may have changed. That lifts the refusals of requests that have crashed workers. */
   readonly codeChanges?: number;
   /** Balancer: the app is known to keep users' data in the memory of each worker. */

@@ -243,15 +243,19 @@ export class NodeRouter implements Router {
       : this.#request.giveUp('LIMPET_NO_NODE');
   }
 
-  /** While no node is ready, waits as long as the app needs to start. That is not charged to the deadline, and is granted once. */
+  /**
+   * While no node is ready, or when the only one has not taken the request because it restarts, waits as long as the app needs to start.
+   * That is not charged to the deadline, and is granted once.
+   */
   async #awaitStart(): Promise<void> {
     const { cluster } = this.#context;
-    if (cluster.hasReadyNodes || this.#hasAwaitedStart) return;
+    const isServing = (): boolean => cluster.hasReadyNodes && !cluster.isRestarting;
+    if (isServing() || this.#hasAwaitedStart) return;
     this.#hasAwaitedStart = true;
     const { settings, attempts, head } = this.#request;
     // A write that may have run has to come back while the session log remembers its id.
     const maxMs = attempts.prior === null || isIdempotent(head.method) ? Infinity : logKeptMs(settings) / 2;
-    await cluster.until(() => cluster.hasReadyNodes, Math.min(settings.startWaitMs ?? 0, maxMs));
+    await cluster.until(isServing, Math.min(settings.startWaitMs ?? 0, maxMs));
   }
 
   #chooseNow(): FinalResult | null {

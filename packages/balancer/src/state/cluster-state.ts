@@ -90,6 +90,12 @@ export class ClusterState {
     return (this.view?.ring.length ?? 0) > 0;
   }
 
+  /** The only member is ending, or has ended. No view says so, because the next one begins a new term. */
+  get isRestarting(): boolean {
+    const last = this.settings?.lastView;
+    return last !== undefined && this.view !== null && compareViews(this.view, last) <= 0;
+  }
+
   /** Whether some member can be given a request, and does not hang. */
   get hasResponsiveNodes(): boolean {
     const { ring = [], members = {} } = this.view ?? {};

@@ -328,7 +328,8 @@ const table = {
     reader: duration(100, hour),
     byDefault: '60s',
     takes: 'now',
-    means: 'Time that the app has to become ready after Limpet has started it.',
+    means:
+      'Time that the app has to become ready after Limpet has started it. Then the start has failed, and the app gets SIGTERM.',
     effect: 'With a longer time, Limpet notices later that the app hangs while it starts.',
   },
   drainTime: {

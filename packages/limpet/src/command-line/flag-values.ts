@@ -75,14 +75,22 @@ export const versionFlags: readonly CommandFlag[] = [
 
 const percent = whole(0, 100);
 
-/** A file is named from where the command runs. A command such as `npm start` runs in the folder of `--cwd`. */
-function readProgram(call: Invocation, written: string) {
+/** The values of `--cwd` and `--env-file`, as absolute paths. */
+function readSurroundings(call: Invocation) {
   const [given] = call.flags.get('--cwd') ?? [];
   const cwd = given === undefined ? null : resolve(call.folder, given);
   if (cwd !== null && statSync(cwd, { throwIfNoEntry: false })?.isDirectory() !== true)
     throw usageError(`--cwd is ${given}: there is no folder ${cwd}`);
-  const folder = cwd === null || existsSync(resolve(call.folder, written)) ? call.folder : cwd;
   const envFiles = (call.flags.get('--env-file') ?? []).map((file) => resolve(call.folder, file));
+  // Refuses a file that cannot be read before any worker starts.
+  for (const file of envFiles) readEnvFile(file);
+  return { cwd, envFiles };
+}
+
+/** A file is named from where the command runs. A command such as `npm start` runs in the folder of `--cwd`. */
+function readProgram(call: Invocation, written: string) {
+  const { cwd, envFiles } = readSurroundings(call);
+  const folder = cwd === null || existsSync(resolve(call.folder, written)) ? call.folder : cwd;
   const environment = Object.assign({ ...call.environment }, ...envFiles.map(readEnvFile));
   const app = resolveApp({ ...call, folder, environment, words: [written] }, { port: 0, nodeArgs: [] });
   // A command may change into a folder below `--cwd`.
@@ -90,10 +98,9 @@ function readProgram(call: Invocation, written: string) {
   return { ...program, ...findReleaseLink(program, call) };
 }
 
-/** What the supervisor needs to start the version that the command names. */
+/** What the supervisor needs to start the version that the command names. Without a file, that is the running one's. */
 export function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
-  if (written === undefined) throw usageError('the file of the new version is missing');
-  const program = readProgram(call, written);
+  const program = written === undefined ? readSurroundings(call) : readProgram(call, written);
   const version = call.flags.get('--name')?.[0] ?? null;
   return { version, program, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
 }
@@ -104,6 +111,10 @@ export const readPercent = (call: Invocation, name: string, byDefault: number): 
 /** Why the version was rolled back, or null. */
 export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
   lastRecall?.version === name ? `${name} was rolled back: ${lastRecall.why}` : null;
+
+/** Why the cluster has this version no longer. */
+export const explainRemoval = (status: Status, name: string): string =>
+  recallOf(status, name) ?? `${name} has been removed, and ${status.versions[0]?.name} serves its users`;
 
 /** The node that the command's first word names. */
 export function readNode(call: Invocation): string {

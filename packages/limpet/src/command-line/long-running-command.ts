@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, Status } from '@limpet/supervisor';
-import { ms } from '../output/units.ts';
+import { formatTimeLeft, ms } from '../output/units.ts';
 import { connect, type Invocation, printResult } from './command.ts';
 
 /** Interval for polling the cluster's status. */
@@ -36,6 +36,7 @@ export async function runToCompletion<Q extends Query>(
   if (operation.question !== undefined) await ask(operation.question, operation.body as QueryBody<Q>);
   let isWarned = asJson || operation.endsWorkers !== true;
   let hasNamedFailing = asJson || operation.endsWorkers !== true;
+  const overdue = new Set<string>();
   let printed = '';
   let printedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
@@ -50,6 +51,11 @@ export async function runToCompletion<Q extends Query>(
       call.screen.out(`warning: ${failing.id} is new, and ${failing.reason}`);
       hasNamedFailing = true;
     }
+    for (const { id, start, reason } of asJson ? [] : status.nodes) {
+      if (!start?.isOverdue || overdue.has(id)) continue;
+      overdue.add(id);
+      call.screen.out(`warning: ${id} is not ready: ${reason}`);
+    }
     const why = operation.failure?.(status) ?? null;
     if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
     const takenMs = Math.round(performance.now() - begin);
@@ -57,7 +63,7 @@ export async function runToCompletion<Q extends Query>(
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
       return printResult(call, { done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
     }
-    const line = operation.describe(status);
+    const line = operation.describe(status) + describeStart(status);
     if (!asJson && line !== printed && performance.now() - printedAt >= printMs) {
       call.screen.out(line);
       printed = line;
@@ -65,6 +71,27 @@ export async function runToCompletion<Q extends Query>(
     }
     await sleep(pollMs);
   }
+}
+
+/** How long the start that has the least time left may still take. Empty if no app is starting. */
+function describeStart({ nodes }: Status): string {
+  const starts = nodes.flatMap(({ id, start }) => (start === undefined ? [] : { id, ...start }));
+  const [first] = starts.sort((a, b) => a.leftMs - b.leftMs);
+  if (first === undefined) return '';
+  const left = formatTimeLeft(first.leftMs);
+  return ` · ${first.id} has ${left} left ${first.isOverdue ? 'until it is killed' : 'to get ready (--ready-timeout)'}`;
+}
+
+/** Why the command waits in vain for one of these nodes to serve, or null. */
+export function findFailedNode({ nodes }: Status, ids: readonly string[]): string | null {
+  for (const id of ids) {
+    const node = nodes.find((one) => one.id === id);
+    if (node === undefined) return `another command has removed ${id}`;
+    if (node.mode === 'drain') return `another command has drained ${id}`;
+    if (node.givenUp) return `${id} stays down: ${node.reason}`;
+    if (node.failsToStart) return `${id} does not start: ${node.reason}`;
+  }
+  return null;
 }
 
 /** `n2: 120 of 5,004 sessions to hand over, 4,800/s, about 1.2 s left`. */

@@ -11,6 +11,7 @@ import {
   usageError,
 } from '../command-line/command.ts';
 import {
+  explainRemoval,
   readDestination,
   readFlag,
   readPercent,
@@ -18,7 +19,7 @@ import {
   recallOf,
   versionFlags,
 } from '../command-line/flag-values.ts';
-import { runToCompletion } from '../command-line/long-running-command.ts';
+import { findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
 import { formatPoolVersions, formatVersions } from '../output/format-pools.ts';
 
 const sharePercent = 5;
@@ -32,9 +33,20 @@ async function start(call: Invocation, ask: Ask, [file]: readonly string[]): Pro
     nodes: readFlag(call, '--nodes', whole(1, 256), 1),
   });
   return runToCompletion(call, {
-    isDone: ({ ring, settled }) => settled && made.nodes.every((node) => ring.includes(node)),
+    isDone: (status) =>
+      status.settled && recallOf(status, made.name) === null && made.nodes.every((node) => status.ring.includes(node)),
     describe: () => `${made.name} starts on ${made.nodes.join(' ')}`,
-    failure: (status) => recallOf(status, made.name),
+    failure: (status) => {
+      // The supervisor rolls back a version that does not start. A script may start the next as soon as this returns.
+      if (!status.versions.some(({ name }) => name === made.name)) return explainRemoval(status, made.name);
+      const drained = status.nodes.filter(({ id, mode }) => mode === 'drain' && made.nodes.some((node) => node === id));
+      return recallOf(status, made.name) === null
+        ? findFailedNode(
+            status,
+            drained.map(({ id }) => id),
+          )
+        : null;
+    },
     done: `${made.name} runs on ${made.nodes.join(' ')} and gets ${share} % of the new users`,
   });
 }

@@ -1,6 +1,6 @@
 import { duration, options, whole } from '@limpet/config';
 import { clientCommand, connect, flag, jsonFlag } from '../command-line/command.ts';
-import { readFlag, readVersion, recallOf, versionFlags } from '../command-line/flag-values.ts';
+import { explainRemoval, readFlag, readVersion, versionFlags } from '../command-line/flag-values.ts';
 import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 
 import { formatAge } from '../output/units.ts';
@@ -10,11 +10,11 @@ const errorsMaxDefault = 5;
 
 export const deploy = clientCommand({
   name: 'deploy',
-  usage: 'deploy <file> [--keep-old <time>] [--over <time>] [options]',
+  usage: 'deploy [<file>] [--keep-old <time>] [--over <time>] [options]',
   summary: 'replaces the running version of the app with a new one, under load',
   about:
     'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
-  words: [1, 1],
+  words: [0, 1],
   wordName: 'the file of the new version',
   flags: [
     flag(
@@ -30,6 +30,7 @@ export const deploy = clientCommand({
     jsonFlag,
   ],
   examples: [
+    ['limpet deploy', "the running app's file, as it is now"],
     ['limpet deploy dist/server.js', 'half a minute, with progress'],
     ['limpet deploy current/app.js --keep-old 15m', 'the release behind a link; open tabs keep working'],
     ['limpet deploy "npm start"', 'a command, as with limpet start, in quotes'],
@@ -59,7 +60,7 @@ export const deploy = clientCommand({
       },
       // A script may deploy again as soon as this returns, so the rollback has to be over.
       failure: (status) =>
-        status.versions.some(({ name }) => name === made.name) ? null : recallOf(status, made.name),
+        status.versions.some(({ name }) => name === made.name) ? null : explainRemoval(status, made.name),
       done({ versions: [, old] }) {
         const names = `the nodes have new names: ${made.nodes.join(', ')}`;
         if (old?.keptUntilMs == null || old.nodes.length === 0) return `${made.name} serves all users; ${names}`;

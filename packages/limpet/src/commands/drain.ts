@@ -1,7 +1,12 @@
 import { duration } from '@limpet/config';
 import { clientCommand, flag, jsonFlag } from '../command-line/command.ts';
 import { findUpstream, readFlag, readTarget } from '../command-line/flag-values.ts';
-import { describeLeaving, describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import {
+  describeLeaving,
+  describeMove,
+  findFailedNode,
+  runToCompletion,
+} from '../command-line/long-running-command.ts';
 import { describeDrain } from '../output/format-pools.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
@@ -67,10 +72,7 @@ export const undrain = clientCommand({
         return findUpstream(status, node)?.mode === 'serve' || (settled && next === null && ring.includes(node));
       },
       describe: describeMove,
-      failure: ({ nodes }) => {
-        const found = nodes.find(({ id }) => id === node);
-        return found?.givenUp ? `${node} stays down: ${found.reason}` : null;
-      },
+      failure: (status) => (findUpstream(status, node) === null ? findFailedNode(status, [node]) : null),
       done: `${node} is back in service`,
     });
   },

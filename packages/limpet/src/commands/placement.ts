@@ -1,6 +1,6 @@
 import { clientCommand, connect, jsonFlag, usageError } from '../command-line/command.ts';
 import { readDestination, readSecretArgument, readTarget } from '../command-line/flag-values.ts';
-import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
 import { count } from '../output/units.ts';
 
 export const scale = clientCommand({
@@ -30,8 +30,10 @@ export const scale = clientCommand({
         status.nodes.every(({ id, mode, givenUp }) => mode === 'drain' || givenUp || status.ring.includes(id)),
       describe: (status) => `${count(status.ring.length, 'node')} in service · ${describeMove(status)}`,
       failure: (status) => {
-        const failed = status.nodes.find(({ givenUp }) => givenUp);
-        return failed === undefined ? null : `${failed.id} stays down: ${failed.reason}`;
+        const [main] = status.versions;
+        if (main?.nodes.length !== nodes) return `another command has set the number of nodes to ${main?.nodes.length}`;
+        const wanted = status.nodes.flatMap(({ id, mode }) => (mode === 'ready' ? id : []));
+        return findFailedNode(status, wanted);
       },
       done: `there are ${nodes} nodes`,
     });

@@ -1,14 +1,15 @@
 import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
 import { countNodes } from './format-banner.ts';
-import { count, formatAge } from './units.ts';
+import { count, formatAge, formatTimeLeft } from './units.ts';
 
 /** A start that takes longer prints its progress. */
 const printMs = 1_000;
 
 const hintAfterMs = 4_000;
+const reminderMs = 10_000;
 
-/** Returns a listener for events, which says once what Limpet waits for if no worker is ready after a few seconds. */
+/** Returns a listener for events, which says what Limpet waits for if no worker is ready after a few seconds, and then how long is left. */
 export function hintWhenNotReady(
   { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
   print: (line: string) => void,
@@ -20,8 +21,16 @@ export function hintWhenNotReady(
   ].join(' and ');
   const hint = `the app is not ready yet: Limpet waits until it ${what}, for ${formatAge(readyTimeout)} at most (--ready-timeout)`;
   let timer: NodeJS.Timeout | undefined;
+  const remindAt = (atMs: number, nowMs: number): void => {
+    if (atMs >= readyTimeout) return;
+    timer = setTimeout(() => {
+      const left = formatTimeLeft(readyTimeout - atMs);
+      print(nowMs === 0 ? hint : `the app is not ready yet, and has ${left} left (--ready-timeout)`);
+      remindAt(atMs + reminderMs - (atMs % reminderMs), atMs);
+    }, atMs - nowMs).unref();
+  };
   return (event) => {
-    if (event.kind === 'starting' && event.nodes > 0) timer = setTimeout(print, hintAfterMs, hint).unref();
+    if (event.kind === 'starting' && event.nodes > 0) remindAt(hintAfterMs, 0);
     else if (['node-ready', 'ready', 'start-failed', 'all-failed', 'stopping'].includes(event.kind))
       clearTimeout(timer);
   };

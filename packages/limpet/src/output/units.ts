@@ -30,3 +30,9 @@ export function formatBytes(bytes: number): string {
 }
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+/** Rounded up to ten seconds, and near the end to one, so that a progress line seldom changes. */
+export function formatTimeLeft(leftMs: number): string {
+  const stepMs = leftMs > 10_000 ? 10_000 : 1_000;
+  return `${(Math.ceil(leftMs / stepMs) * stepMs) / 1_000} s`;
+}

@@ -1,6 +1,6 @@
 import { type Config, hasSessionLog } from '@limpet/config';
-import { release } from '@limpet/core';
-import type { OptionDifference } from '../base/events.ts';
+import { release, type ViewNumber } from '@limpet/core';
+import type { OptionDifference, Reason } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
@@ -107,12 +107,14 @@ export interface ClusterContext
   reloading: Promise<readonly OptionDifference[]> | null;
   /** The longest time that a worker has needed to be ready; null before the first. */
   longestStartMs: number | null;
+  /** See `Welcome.lastView`. */
+  lastView: ViewNumber | null;
   /** Counts the restarts and changes of version that an operator has asked for. */
   codeChanges: number;
   /** A worker has reported that the app keeps users' data in its memory. */
   keepsUsersInMemory: boolean;
   /** Why the last rolling restart has stopped before its end; null if it has not. */
-  abandonedRestart: string | null;
+  abandonedRestart: Reason | null;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
   readonly appSettings: AppSettings;
@@ -179,6 +181,7 @@ export function createContext(
     inEffect: recordOptions(options, keys),
     reloading: null,
     longestStartMs: null,
+    lastView: null,
     codeChanges: 0,
     keepsUsersInMemory: false,
     abandonedRestart: null,

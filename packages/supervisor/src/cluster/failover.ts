@@ -11,6 +11,7 @@ import {
   isCrash,
   isRequestedExit,
 } from '../processes/death-watch.ts';
+import { describeOverdueEnd } from '../processes/failed-starts.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import { findRemedy } from '../processes/start-diagnosis.ts';
 import type { WorkerEnd } from '../processes/workers.ts';
@@ -167,11 +168,12 @@ function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnatio
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 function explainFailure(
   { workers }: ClusterContext,
-  { slot, readyAt, hung, failure, startOutput, downMs }: WorkerProcess,
+  { slot, readyAt, hung, failure, overdue, startOutput, downMs }: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {
   if (downMs > 0) return ownReason(`limpet kill keeps it down for ${formatDuration(downMs)}`);
-  const own = hung?.why ?? failure ?? (thrown === null ? outOfMemory : null);
+  const own =
+    hung?.why ?? failure ?? (overdue && describeOverdueEnd(overdue)) ?? (thrown === null ? outOfMemory : null);
   const ofApp = thrown ?? startOutput.reason();
   // The output may have the error of a child process, of which the app's own only says that it has failed.
   const remedy = readyAt === null ? (findRemedy(thrown ?? '') ?? findRemedy(startOutput.reason() ?? '')) : null;
@@ -180,15 +182,15 @@ function explainFailure(
   return ownReason(own ?? `it ended (${death.how})${readyAt === null ? ' before it listened on a port' : ''}`);
 }
 
-/** Starts the node again after its back-off. If it is given up, and so are all others, the cluster has failed. */
+/** Starts the node again after its back-off. If all nodes are given up and none has ever served, the cluster has failed. */
 function restartNode(cluster: ClusterContext, slot: NodeSlot, worker: WorkerProcess | null, why: Reason): void {
   // `limpet kill` is no failure.
   if (worker?.signalAt == null) slot.restarts.failures += 1;
   if (cluster.workers.restartLater(slot, worker, why) !== 'givenUp') return;
   cluster.deaths.stopAwaiting(slot.id, true);
   stepMembership(cluster, { kind: 'givenUp', node: slot.id });
-  if (!cluster.workers.slots.every(({ givenUp }) => givenUp)) return;
-  const { text: reason } = why;
+  if (!cluster.workers.slots.every(({ givenUp, restarts }) => givenUp && !restarts.everReady)) return;
+  const { text: reason } = slot.reason ?? why;
   cluster.emit({ kind: 'all-failed', reason });
   cluster.serving.reject(new LimpetError('LIMPET_ALL_NODES_FAILED', { app: cluster.options.app?.file ?? '', reason }));
 }

@@ -1,14 +1,15 @@
-import { LimpetError, type NodeId } from '@limpet/core';
-import { badCommand } from '../base/events.ts';
+import { LimpetError, type NodeId, numberOf } from '@limpet/core';
+import { badCommand, because, ownReason, type Reason } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { stopProcesses } from '../processes/running-child.ts';
-import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
+import { failsToStart, type NodeSlot, type WorkerProcess } from '../processes/slot.ts';
 import { retireLogs } from '../session-log/log-folder.ts';
-import { type DesiredState, freeNodes, nodesOf } from '../settings/desired-state.ts';
+import { type DesiredState, freeNodes, nodesOf, type RestartRequest } from '../settings/desired-state.ts';
 import { recordAppFile, writeOptions } from '../settings/recorded-options.ts';
 import { resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { dismissWorker, reportOperation, stepMembership } from './view-change.ts';
+import { welcomeBalancers } from './welcome.ts';
 
 /*
  * Drain, undrain, restart, scale and pause. Each records the desired state and returns; the membership machine decides when a member may
@@ -90,11 +91,13 @@ function stopLastClosedWorker(cluster: ClusterContext, { slot: { id }, running }
 export function restartNodes(cluster: ClusterContext, name: string | null, drainMs: number | null = null): void {
   const { workers, desired, options } = cluster;
   assertApp(cluster, 'restart');
-  cluster.abandonedRestart = null;
   const chosen = name === null ? workers.slots.filter(({ id }) => desired.wants(id)) : [workers.slotOf(name)];
+  const drained = chosen.find(({ id }) => !desired.wants(id));
+  if (drained !== undefined) throw new LimpetError('LIMPET_NODE_DRAINED', { node: drained.id });
   const { main } = desired;
   // Only a restart of all nodes follows the link, so that the nodes of a version run the same code.
   const folder = name === null && options.app !== null ? resolveLink(options.app, main) : main.folder;
+  cluster.abandonedRestart = null;
   // A node that is in the queue already keeps its place.
   const queue = new Map(desired.now.restarts.map((restart) => [restart.node, restart]));
   if (folder !== undefined && folder !== main.folder) {
@@ -104,16 +107,18 @@ export function restartNodes(cluster: ClusterContext, name: string | null, drain
   const former = (node: NodeId) =>
     queue.get(node)?.folder ?? (main.nodes.includes(node) && folder !== main.folder ? main.folder : undefined);
   for (const slot of chosen) {
-    if (!desired.wants(slot.id)) throw new LimpetError('LIMPET_NODE_DRAINED', { node: slot.id });
-    if (slot.worker === null) workers.queueStart(slot);
-    else {
-      slot.expectsNewCode = true;
-      slot.worker.drainMs = drainMs;
-      const runs = former(slot.id);
-      queue.set(slot.id, { node: slot.id, incarnation: slot.incarnation, ...(runs !== undefined && { folder: runs }) });
-    }
+    workers.forgetFailures(slot);
+    if (slot.worker !== null) slot.worker.drainMs = drainMs;
+    const runs = former(slot.id);
+    queue.set(slot.id, { node: slot.id, incarnation: slot.incarnation, ...(runs !== undefined && { folder: runs }) });
   }
-  desired.change({ restarts: [...queue.values()] });
+  // Nodes that do not serve come first: they show whether the code starts, and the others may need them to take their users.
+  const rankOf = ({ node }: RestartRequest): number => {
+    const worker = workers.findSlot(node)?.worker;
+    return worker?.readyAt == null || worker.isRestarting ? 0 : 1;
+  };
+  desired.change({ restarts: [...queue.values()].sort((a, b) => rankOf(a) - rankOf(b)) });
+  for (const slot of chosen) workers.queueStart(slot);
   if (name === null) markAppApplied(cluster);
   const refused = advanceRestarts(cluster);
   if (refused !== null) throw new LimpetError('LIMPET_LAST_NODE', { node: refused });
@@ -131,14 +136,17 @@ export function markAppApplied(cluster: ClusterContext): void {
 /** Goes on with the restarts: one node at a time, the next when the view is settled. Returns a node whose restart was refused, or null. */
 export function advanceRestarts(cluster: ClusterContext): NodeId | null {
   const { desired, workers, views } = cluster;
-  let refused: NodeId | null = null;
   // The change that --watch has seen may be the fix for an endless loop, and a blocked worker would hold up every drain.
   for (const worker of workers.all)
     if (worker.drainMs !== null && !isEnding(cluster)) cluster.health.killIfHung(worker);
-  for (const { node, incarnation } of isEnding(cluster) ? [] : desired.now.restarts) {
+  for (const { node, incarnation, folder } of isEnding(cluster) ? [] : desired.now.restarts) {
     const slot = workers.findSlot(node);
-    if (slot === undefined || slot.givenUp) desired.change({ restarts: restartsWithout(cluster, node) });
-    else if (slot.incarnation === incarnation) {
+    if (slot === undefined) desired.change({ restarts: restartsWithout(cluster, node) });
+    else if (failsToStart(slot)) {
+      abandonRestarts(cluster, node, because(`${node} does not start`, slot.reason));
+      if (folder !== undefined) restoreRelease(cluster, folder);
+      break;
+    } else if (slot.incarnation === incarnation) {
       const { worker } = slot;
       if (worker === null || worker.readyAt === null || workers.all.some(({ isRestarting }) => isRestarting)) break;
       if (cluster.health.isEveryNodeSuspect) {
@@ -146,9 +154,9 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
         cluster.health.killIfHung(worker);
         break;
       }
-      if (beginRestart(cluster, worker)) break;
-      refuseRestart(cluster, worker, 'no other node would serve requests');
-      refused = node;
+      if (beginRestart(cluster, worker) || awaitsOtherNode(cluster, worker)) break;
+      abandonRestarts(cluster, node, ownReason('no other node would serve requests'));
+      return node;
     } else {
       const isBack = views.ring.includes(node) && views.view?.members[node]?.incarnation === slot.incarnation;
       if (!isBack || !views.settled || awaitsResponses(cluster, slot.worker)) break;
@@ -156,7 +164,7 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
       reportOperation(cluster, node, 'restarted', `${node} was restarted`);
     }
   }
-  return refused;
+  return null;
 }
 
 /** A rolling restart keeps the remaining old workers until the new one responds as well as they do. After `--ready-timeout` it gives up. */
@@ -167,12 +175,8 @@ function awaitsResponses(cluster: ClusterContext, worker: WorkerProcess | null):
   if (options.watch) return false;
   const nowMs = performance.now();
   const verdict = earlyErrors.verdictOf(worker, nowMs);
-  if (verdict === 'failing' && nowMs - worker.readyAt >= options.readyTimeoutMs) {
-    const kept = desired.now.restarts.slice(1).map(({ node }) => node);
-    cluster.abandonedRestart = `the restart has stopped at ${worker.slot.id}, and has not reached ${kept.join(' ')}: ${earlyErrors.reasonOf(worker)}`;
-    cluster.warn(cluster.abandonedRestart);
-    desired.change({ restarts: [] });
-  }
+  if (verdict === 'failing' && nowMs - worker.readyAt >= options.readyTimeoutMs)
+    abandonRestarts(cluster, worker.slot.id, ownReason(earlyErrors.reasonOf(worker) ?? ''));
   return verdict !== 'serving';
 }
 
@@ -182,10 +186,18 @@ function beginRestart(cluster: ClusterContext, worker: WorkerProcess): boolean {
   worker.slot.expectsNewCode = true;
   if (leaveRing(cluster, worker.slot.id)) return true;
   if (worker.hasClosedServer) stopLastClosedWorker(cluster, worker);
-  else if (!isOnlyNode(cluster, worker) || cluster.views.view === null) return false;
-  else restartOnlyNode(cluster, worker).catch((error: unknown) => refuseRestart(cluster, worker, reasonOf(error)));
-  return true;
+  else if (isOnlyNode(cluster, worker) && cluster.views.view !== null)
+    restartOnlyNode(cluster, worker).catch((error: unknown) => {
+      worker.isRestarting = false;
+      abandonRestarts(cluster, worker.slot.id, ownReason(reasonOf(error)));
+    });
+  else worker.isRestarting = false;
+  return worker.isRestarting;
 }
+
+/** Another node is about to serve, or to end. Either makes the restart possible. */
+const awaitsOtherNode = ({ workers }: ClusterContext, { slot }: WorkerProcess): boolean =>
+  workers.slots.every((other) => other === slot || other.givenUp || !failsToStart(other));
 
 /** All other nodes are drained or given up, and their workers have ended. */
 const isOnlyNode = ({ workers, desired }: ClusterContext, { slot }: WorkerProcess): boolean =>
@@ -193,10 +205,21 @@ const isOnlyNode = ({ workers, desired }: ClusterContext, { slot }: WorkerProces
     (other) => other === slot || (other.worker === null && (other.givenUp || !desired.wants(other.id))),
   );
 
-function refuseRestart(cluster: ClusterContext, worker: WorkerProcess, why: string): void {
-  worker.isRestarting = false;
-  cluster.desired.change({ restarts: restartsWithout(cluster, worker.slot.id) });
-  cluster.warn(`${worker.slot.id} is not restarted: ${why}`);
+/** Ends the restart at this node. The nodes after it keep their workers. */
+function abandonRestarts(cluster: ClusterContext, node: NodeId, why: Reason): void {
+  const kept = restartsWithout(cluster, node).map((restart) => restart.node);
+  const rest = kept.length === 0 ? '' : `, and has not reached ${kept.join(' ')}`;
+  cluster.abandonedRestart = because(`the restart has stopped at ${node}${rest}`, why);
+  // Warnings are public. The node's own lines have the app's error.
+  cluster.warn(cluster.abandonedRestart.open);
+  cluster.desired.change({ restarts: [] });
+}
+
+/** Otherwise each node that crashes would start the release that has just failed. */
+function restoreRelease(cluster: ClusterContext, folder: string): void {
+  const { desired } = cluster;
+  desired.change({ versions: desired.versionsWith({ ...desired.main, folder }), withdrawn: desired.main.folder });
+  reportOperation(cluster, null, 'version', `${desired.main.name} goes on with the release in ${folder}`);
 }
 
 const restartsWithout = ({ desired }: ClusterContext, node: NodeId): DesiredState['restarts'] =>
@@ -210,10 +233,13 @@ async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): 
   if (worker.leaving) return;
   const { history, views, sessionLog } = cluster;
   const drainMs = worker.drainMs ?? cluster.options.drainMs;
-  const homing = views.view?.homing;
+  const { view } = views;
+  const homing = view?.homing;
   // The next process is the first of a new term, as after a full stop: it takes the sessions from the retired logs.
   const term = history.reserveTerm(0, Date.now());
   history.forget();
+  if (view !== null) cluster.lastView = numberOf(view);
+  welcomeBalancers(cluster);
   views.begin(term, null);
   stepMembership(cluster, { kind: 'want', nodes: nodesOf(cluster.desired.now) });
   for (const node of cluster.desired.now.drained) stepMembership(cluster, { kind: 'drain', node });
@@ -221,7 +247,10 @@ async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): 
     if (givenUp) stepMembership(cluster, { kind: 'givenUp', node });
   if (homing !== undefined) stepMembership(cluster, { kind: 'rules', rules: homing });
   worker.leaving = true;
+  // A node that another command adds meanwhile must not open the logs before they are retired.
+  const releaseQueue = cluster.workers.holdQueue();
   await stopProcesses(cluster.environment, [worker.running], drainMs, { spreadMs: drainMs, flushes: true });
+  releaseQueue();
   // The next process opens the logs after its welcome, which cannot have been sent yet.
   if (sessionLog !== null) retireLogs(sessionLog.path, term);
 }

@@ -11,6 +11,7 @@ import { badCommand } from '../base/events.ts';
 import { sessionIdleMs } from '../rules/upstream-drain.ts';
 import { type AppProgram, readProgram } from '../settings/desired-state.ts';
 import type { Keys } from '../settings/keys.ts';
+import { repeatProgram } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
 import { deploy, type NewVersion, recallVersion, setShare, startCanary } from './deploys/deploy.ts';
 import { rollBackDeploy } from './deploys/rollout-switch.ts';
@@ -34,7 +35,8 @@ interface KillBody {
 
 interface VersionBody {
   readonly version?: string | null;
-  readonly program: Omit<AppProgram, 'cwd'> & { readonly cwd?: string | null };
+  /** Without a file: the program of the main version, with the `cwd` and `envFiles` that are given. */
+  readonly program: Partial<Omit<AppProgram, 'cwd'>> & { readonly cwd?: string | null };
   readonly nodes?: number | null;
   readonly errorsMax?: number | null;
 }
@@ -75,13 +77,13 @@ const queries = {
 
   canary: (cluster, body: VersionBody & { readonly share: number }) =>
     withNewEnvironment(cluster, false, () =>
-      startCanary(cluster, readNewVersion(body), readNumber('share', body.share)),
+      startCanary(cluster, readNewVersion(cluster, body), readNumber('share', body.share)),
     ),
   deploy: (cluster, body: VersionBody & { readonly overMs: number; readonly keepMs?: number | null }) =>
     withNewEnvironment(cluster, true, () =>
       deploy(
         cluster,
-        readNewVersion(body),
+        readNewVersion(cluster, body),
         readNumber('overMs', body.overMs),
         readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
       ),
@@ -189,12 +191,16 @@ function readSignal(value: unknown): NodeJS.Signals {
   throw badCommand(`"${String(value)}" is not a signal that ends a process (${names})`);
 }
 
-function readNewVersion({ version, program: given, nodes, errorsMax }: VersionBody): NewVersion {
-  const program = readProgram(given);
+function readNewVersion(
+  { options: { app }, desired }: ClusterContext,
+  { version, program: given, nodes, errorsMax }: VersionBody,
+): NewVersion {
+  const isRepeated = app !== null && given?.file === undefined;
+  const program = readProgram(isRepeated ? { ...given, file: '' } : given);
   if (program === null) throw badCommand('the program of a version needs a file');
   return {
     name: typeof version === 'string' ? version : null,
-    program,
+    program: isRepeated ? repeatProgram(app, desired.main, program) : program,
     nodes: nodes == null ? null : Number(nodes),
     errorsMax: errorsMax == null ? null : readNumber('errorsMax', errorsMax),
   };

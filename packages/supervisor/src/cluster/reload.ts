@@ -105,9 +105,12 @@ export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: b
   return result;
 }
 
-/** Whether every node verifies with the key. While a restart runs, some may have the keys of an earlier configuration. */
-const maySign = ({ keys, desired }: ClusterContext, key: Uint8Array | undefined): boolean =>
-  hasKey(desired.now.restarts.length === 0 ? keys : { macKeys: keys.macKeys.slice(0, 1) }, key);
+/** Whether every node verifies with the key. Until a restart has reached all nodes, some may have the keys of an earlier configuration. */
+const maySign = ({ keys, desired, abandonedRestart }: ClusterContext, key: Uint8Array | undefined): boolean =>
+  hasKey(
+    desired.now.restarts.length === 0 && abandonedRestart === null ? keys : { macKeys: keys.macKeys.slice(0, 1) },
+    key,
+  );
 
 /** A new key may sign only when all processes verify with it, so the nodes are restarted twice. */
 function reloadWhenRestarted(cluster: ClusterContext): void {
@@ -115,7 +118,9 @@ function reloadWhenRestarted(cluster: ClusterContext): void {
     if (cluster.desired.now.restarts.length > 0) return;
     stop();
     if (isEnding(cluster)) return;
-    reloadCluster(cluster).catch((error: unknown) => cluster.warn(`new secrets do not sign yet: ${reasonOf(error)}`));
+    const warn = (why: string): void => cluster.warn(`new secrets do not sign yet: ${why}`);
+    if (cluster.abandonedRestart !== null) warn('the restart has failed. Run limpet reload again when the app starts');
+    else reloadCluster(cluster).catch((error: unknown) => warn(reasonOf(error)));
   });
 }
 

@@ -15,7 +15,7 @@ import { type Audience, type DeathReport, openReport } from '../base/events.ts';
 import { estimatePairs, findTightest, planHeadroom } from '../metrics/headroom.ts';
 import type { VersionFigures } from '../metrics/version-totals.ts';
 import type { BalancerSlot } from '../processes/balancers.ts';
-import type { NodeSlot } from '../processes/slot.ts';
+import { failsToStart, type NodeSlot } from '../processes/slot.ts';
 import type { SessionLogStatus } from '../session-log/log-watch.ts';
 import { fileOf } from '../settings/releases.ts';
 import type { PoolStatus } from '../upstreams/pool-status.ts';
@@ -149,6 +149,10 @@ export interface NodeStatus {
   readonly reason: string | null;
   /** It will not be started again. */
   readonly givenUp: boolean;
+  /** Present if its app does not start. Unless the node is given up, Limpet goes on trying. */
+  readonly failsToStart?: true;
+  /** Present while its app starts: the time that is left of `--ready-timeout` or, with `isOverdue`, until the worker is killed. */
+  readonly start?: { readonly leftMs: number; readonly isOverdue: boolean };
   /** Why the node refuses new sessions, if it does. */
   readonly full?: string;
 }
@@ -177,7 +181,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     next: null,
     ...describeVersions(cluster, nodes, audience),
     restarts: desired.now.restarts.map(({ node }) => node),
-    ...(cluster.abandonedRestart !== null && { abandonedRestart: cluster.abandonedRestart }),
+    ...(cluster.abandonedRestart !== null && { abandonedRestart: cluster.abandonedRestart[audience] }),
     moving: cluster.moves.get(performance.now()),
     // Without nodes there is nothing to wait for.
     settled: settled || options.app === null,
@@ -279,6 +283,14 @@ function describeNode(cluster: ClusterContext, slot: NodeSlot, audience: Audienc
     ports: worker?.ports ?? [],
     reason: suspicion ?? cluster.earlyErrors.reasonOf(slot.worker) ?? slot.reason?.[audience] ?? null,
     givenUp: slot.givenUp,
+    ...(failsToStart(slot) && { failsToStart: true }),
+    ...(worker?.runsApp &&
+      worker.readyAt === null && {
+        start: {
+          leftMs: Math.max(0, Math.round(worker.dueAt - performance.now())),
+          isOverdue: worker.overdue !== null,
+        },
+      }),
     ...(full !== null && { full }),
   };
 }

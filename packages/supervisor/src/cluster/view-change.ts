@@ -64,6 +64,10 @@ function afterPublish(cluster: ClusterContext, { view, before, diskError: why }:
 export function joinWorker(cluster: ClusterContext, worker: WorkerProcess): void {
   // A worker that was told to stop during its start must not join the ring.
   if (worker.leaving || worker.readyAt !== null) return;
+  if (worker.overdue !== null) {
+    cluster.workers.stopOverdue(worker, worker.overdue);
+    return;
+  }
   const { slot, incarnation } = worker;
   const ready = { kind: 'ready', node: slot.id, incarnation } as const;
   if (slot.expectsNewCode) announceNewCode(cluster);

@@ -25,6 +25,7 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     awaitsRun: isWorker,
     appPortsFile: cluster.run.appPorts,
     startWaitMs: planStartWait(cluster),
+    ...(cluster.lastView !== null && { lastView: cluster.lastView }),
     codeChanges: cluster.codeChanges,
     keepsUsersInMemory: cluster.keepsUsersInMemory,
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),

@@ -26,9 +26,13 @@ export type RestartDecision = { readonly kind: 'start'; readonly delayMs: number
  */
 export function decideRestart(history: RestartHistory): RestartDecision {
   if (history.everReady) return { kind: 'start', delayMs: delayAt(history.shortLives - 1) };
-  if (history.starts >= startsMax || history.sinceFirstStartMs >= startsWithinMs) return { kind: 'giveUp' };
+  if (hasTriedEnough(history.starts, history.sinceFirstStartMs)) return { kind: 'giveUp' };
   return { kind: 'start', delayMs: delayAt(history.starts) };
 }
+
+/** Whether so many failed starts in a row, within this time, show that the program does not start. */
+export const hasTriedEnough = (starts: number, sinceFirstStartMs: number): boolean =>
+  starts >= startsMax || sinceFirstStartMs >= startsWithinMs;
 
 const delayAt = (index: number): number => delaysMs[Math.min(Math.max(index, 0), delaysMs.length - 1)] ?? 5_000;
 

@@ -7,6 +7,7 @@ import type { AppVersion } from '../settings/desired-state.ts';
 import { RestartPolicy } from './back-off.ts';
 import { isOutOfMemory } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
+import { FailedStarts, type OverdueStart } from './failed-starts.ts';
 import type { RunningChild } from './running-child.ts';
 import { type BufferedOutput, isForFileOnly } from './start-output.ts';
 
@@ -17,6 +18,7 @@ export class NodeSlot {
   readonly version: Pick<AppVersion, 'name' | 'arm'>;
   readonly output: OutputFile;
   readonly restarts = new RestartPolicy();
+  readonly failedStarts = new FailedStarts();
   incarnation = 0;
   /** Why it is down; null while it is not. */
   reason: Reason | null = null;
@@ -43,6 +45,9 @@ export class NodeSlot {
   }
 }
 
+/** Whether a command waits in vain for the node. */
+export const failsToStart = ({ givenUp, failedStarts }: NodeSlot): boolean => givenUp || failedStarts.isFinal;
+
 /** One incarnation of a node. */
 export class WorkerProcess {
   readonly slot: NodeSlot;
@@ -54,6 +59,9 @@ export class WorkerProcess {
   readonly deathReport = defer<DeathReport | null>();
   /** Runs until the worker is ready, or has had its time. */
   readyTimer: NodeJS.Timeout | undefined;
+  /** When its ready timeout or, once that is over, its grace ends, on the monotonic clock. */
+  dueAt = 0;
+  overdue: OverdueStart | null = null;
   isConnected = false;
   /** The `NODE_APP_INSTANCE` that it was sent last. */
   instance: number | null = null;

@@ -1,12 +1,13 @@
 import { lagMsMax, type Member, type NodeId } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
-import { type Reason, unknownNode } from '../base/events.ts';
+import { ownReason, type Reason, unknownNode } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { type DesiredStateFile, nodesOf, numberInstances, versionAt } from '../settings/desired-state.ts';
 import type { ExitStatus } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
+import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStart } from './failed-starts.ts';
 import { workerLaunch } from './launch-specs.ts';
-import { RunningChild } from './running-child.ts';
+import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
 import { findListeningChildren, formatDirectStart, hasProc, mayBeServer } from './start-diagnosis.ts';
 import { StartOutput } from './start-output.ts';
@@ -38,7 +39,10 @@ export class Workers {
   readonly #onEnd: (end: WorkerEnd) => void;
   readonly #startOutput: StartOutput;
   readonly #warned = new Set<string>();
+  /** The first worker of a version, if it was not ready in time. The version's other workers would start into its migration. */
+  readonly #overdueFirsts = new Map<string, WorkerProcess>();
   #isStopping = false;
+  #isHeld = false;
 
   constructor(
     environment: ProcessEnvironment,
@@ -104,11 +108,27 @@ export class Workers {
   /** Queues the node for a start unless it runs, and forgets its failures. */
   queueStart(slot: NodeSlot): void {
     if (slot.worker !== null) return;
-    slot.restarts.reset();
-    slot.givenUp = false;
+    this.forgetFailures(slot);
     slot.isQueued = true;
-    slot.expectsNewCode = true;
     this.#startQueued();
+  }
+
+  /** Call when an operator asks for another worker of the node, whose code may have changed. */
+  forgetFailures(slot: NodeSlot): void {
+    slot.restarts.reset();
+    slot.failedStarts.clear();
+    slot.givenUp = false;
+    slot.expectsNewCode = true;
+    if (this.#overdueFirsts.get(slot.version.name)?.running.dead) this.#overdueFirsts.delete(slot.version.name);
+  }
+
+  /** Queued nodes wait until the returned function is called. */
+  holdQueue(): () => void {
+    this.#isHeld = true;
+    return () => {
+      this.#isHeld = false;
+      this.#startQueued();
+    };
   }
 
   cancelStart(slot: NodeSlot): void {
@@ -177,6 +197,8 @@ export class Workers {
     clearTimeout(worker.readyTimer);
     worker.startOutput.release();
     worker.slot.restarts.everReady = true;
+    worker.slot.failedStarts.clear();
+    this.#overdueFirsts.delete(worker.slot.version.name);
     worker.slot.reason = null;
     worker.slot.diedUnderLoad = false;
     worker.slot.expectsNewCode = false;
@@ -193,6 +215,11 @@ export class Workers {
   /** Lets the next workers run the app's code, and starts the next nodes. Call when a worker has connected, become ready or ended. */
   advance(): void {
     for (const worker of decideRuns(this.all, this.#environment.options.startTogether)) {
+      const first = this.#overdueFirsts.get(worker.slot.version.name)?.overdue;
+      if (first) {
+        this.#giveUp(worker, describeOverdueEnd(first));
+        continue;
+      }
       worker.runsApp = true;
       // The ready timeout, and the time limit for failed starts, count from now.
       this.#awaitReady(worker, 0);
@@ -220,6 +247,7 @@ export class Workers {
 
   /** Leaves half of the processors to the serving nodes, because many starts at once would slow all requests. */
   #startQueued(): void {
+    if (this.#isHeld) return;
     const starting = this.all.filter(({ readyAt }) => readyAt === null).length;
     const room = this.all.length > starting ? Math.max(0, concurrentStartsMax - starting) : this.slots.length;
     for (const slot of this.slots.filter(({ isQueued }) => isQueued).slice(0, room)) this.start(slot);
@@ -234,12 +262,24 @@ export class Workers {
       return 'scheduled';
     }
     const { emit, options } = this.#environment;
-    const about = { node: slot.id, reason: why.text, openReason: why.open };
     const readyAt = worker?.readyAt ?? null;
+    // An operator has asked for a restart since this start began, so its failure says nothing about the next one.
+    const isOutdated = this.#desired.now.restarts.some(
+      ({ node, incarnation }) => node === slot.id && incarnation === slot.incarnation,
+    );
+    const overdue = isOutdated ? null : worker?.overdue;
+    const nowMs = performance.now();
+    if (isOutdated) this.#overdueFirsts.delete(slot.version.name);
+    else if (readyAt === null) slot.reason = slot.failedStarts.record(why, worker?.startedAt ?? nowMs, nowMs);
+    if (overdue?.isFirst) slot.failedStarts.isFinal = true;
+    // After a start that was finished, though late, there is no migration that a replacement could start into.
+    const isFinished = overdue?.outcome === 'ready' && slot.restarts.everReady;
+    if (isFinished) this.#overdueFirsts.delete(slot.version.name);
+    const about = { node: slot.id, reason: slot.reason.text, openReason: slot.reason.open };
     const decision = slot.restarts.decide(readyAt);
     // In watch mode, an app that no node could start is not tried again until a file changes.
     const awaitsChange = options.watch && !this.slots.some(({ restarts }) => restarts.everReady);
-    if (decision.kind === 'giveUp' || worker?.isHopeless || awaitsChange) {
+    if (decision.kind === 'giveUp' || worker?.isHopeless || (overdue?.isFirst && !isFinished) || awaitsChange) {
       slot.givenUp = true;
       emit({ kind: 'node-failed', ...about });
       return 'givenUp';
@@ -250,11 +290,12 @@ export class Workers {
     return 'scheduled';
   }
 
-  /** Kills a worker that is not ready in time. `spentMs`: the part of the ready timeout that is over. */
+  /** Ends a worker that is not ready in time. `spentMs`: the part of the ready timeout that is over. */
   #awaitReady(worker: WorkerProcess, spentMs: number): void {
-    const { readyTimeoutMs, waitReady, readyPath, appPort } = this.#environment.options;
+    const { readyTimeoutMs } = this.#environment.options;
     const stepMs = Math.min(startStepMs, readyTimeoutMs - spentMs);
     const dueAt = performance.now() + stepMs;
+    worker.dueAt = performance.now() + readyTimeoutMs - spentMs;
     clearTimeout(worker.readyTimer);
     worker.readyTimer = setTimeout(() => {
       // A worker that waits for its turn gets its time afterwards.
@@ -264,15 +305,35 @@ export class Workers {
       if (spent < readyTimeoutMs) return this.#awaitReady(worker, spent);
       // If the supervisor itself was paused, the worker's messages may be unread, and the worker may have been paused too.
       if (lateMs > lagMsMax) return this.#awaitReady(worker, spent - Math.min(lateMs, spent));
-      const steps = [
-        appPort === null ? 'listen on a port' : `listen on port ${appPort}`,
-        ...(waitReady ? ["call process.send('ready')"] : []),
-        ...(readyPath === null ? [] : [`respond to ${readyPath} with a status from 200 to 399`]),
-      ];
-      const what = steps.join(' and ');
-      worker.failure ??= `it did not ${what} within ${readyTimeoutMs / 1_000} s`;
-      worker.running.kill('SIGKILL');
+      this.#endOverdue(worker);
     }, stepMs);
+  }
+
+  /** Limpet's own listener keeps SIGTERM from ending the process, so only the app's listeners act on it. */
+  #endOverdue(worker: WorkerProcess): void {
+    const { slot, running } = worker;
+    const isAlone = !this.all.some((other) => other.readyAt !== null && other.slot.version.name === slot.version.name);
+    // In a rolling restart, the ready workers of its version run the old code.
+    const isFirst = worker.runsApp && slot.expectsNewCode && (isAlone || slot.restarts.everReady);
+    const overdue = planOverdueStart(this.#environment.options, isFirst);
+    worker.overdue = overdue;
+    worker.dueAt = performance.now() + overdue.graceMs;
+    if (isFirst && isAlone) this.#overdueFirsts.set(slot.version.name, worker);
+    slot.reason = ownReason(describeOverdue(overdue));
+    this.#environment.warn(`${slot.id} is not ready: ${slot.reason.text}`);
+    running.kill('SIGTERM');
+    worker.readyTimer = setTimeout(() => {
+      overdue.outcome = 'killed';
+      running.kill('SIGKILL');
+    }, overdue.graceMs);
+  }
+
+  /** The app has had SIGTERM, and may have closed what it needs to serve. So a worker that is ready too late is stopped all the same. */
+  stopOverdue(worker: WorkerProcess, overdue: OverdueStart): void {
+    if (overdue.outcome !== null) return;
+    overdue.outcome = 'ready';
+    clearTimeout(worker.readyTimer);
+    void stopProcesses(this.#environment, [worker.running], 0);
   }
 
   /** Ends the start of this version if a child of the worker has the public port. A child on another port may be a helper of the app. */
@@ -298,11 +359,15 @@ export class Workers {
     );
     for (const worker of this.all) {
       if (worker.slot.restarts.everReady || worker.slot.version.name !== slot.version.name) continue;
-      worker.isHopeless = true;
-      worker.failure ??= 'it is a launcher: its child process listens on the port, and has to be started directly';
-      worker.running.kill('SIGKILL');
+      this.#giveUp(worker, 'it is a launcher: its child process listens on the port, and has to be started directly');
     }
     return true;
+  }
+
+  #giveUp(worker: WorkerProcess, why: string): void {
+    worker.isHopeless = true;
+    worker.failure ??= why;
+    worker.running.kill('SIGKILL');
   }
 
   warnOnce(message: string): void {

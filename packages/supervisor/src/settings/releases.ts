@@ -4,7 +4,7 @@ import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type AppOptions, type Config, type ReleaseLink, readEnvFile } from '@limpet/config';
 import { badCommand } from '../base/events.ts';
-import { type AppVersion, type DesiredState, initialDesiredState } from './desired-state.ts';
+import { type AppProgram, type AppVersion, type DesiredState, initialDesiredState } from './desired-state.ts';
 
 /*
  * Release folders behind a link such as `current`. A version records the folder that the link pointed to at its start, deploy or restart,
@@ -93,6 +93,30 @@ export function resolveLink(app: AppOptions, version: AppVersion): string | unde
   const file = fileOf(app, { ...version, folder });
   if (!existsSync(file)) throw badCommand(`${release.link} points to ${folder}, but there is no ${file}`);
   return folder;
+}
+
+/** The version's program for another deploy, in the release that its link points to now. Throws LIMPET_BAD_COMMAND if its file is missing. */
+export function repeatProgram(
+  app: AppOptions,
+  version: AppVersion,
+  { cwd, envFiles = [] }: Pick<AppProgram, 'cwd' | 'envFiles'>,
+): AppProgram {
+  const release = releaseOf(app, version);
+  const folder = resolveLink(app, version) ?? null;
+  const { program } = version;
+  const own = (text: string): string => inFolder(text, release, folder);
+  const file = own(program?.file ?? app.file);
+  if (!existsSync(file)) throw badCommand(`the running app's file ${file} is missing: name the file to deploy`);
+  const ownCwd = cwd ?? (program?.cwd && own(program.cwd));
+  return {
+    ...program,
+    file,
+    nodeArgs: program?.nodeArgs.map(own) ?? [],
+    envFiles: [...new Set([...(program?.envFiles?.map(own) ?? []), ...envFiles])],
+    ...(program?.args && { args: program.args.map(own) }),
+    ...(ownCwd && { cwd: ownCwd }),
+    ...(release && folder !== null && { release: { link: release.link, folder } }),
+  };
 }
 
 /** The release in which a start serves the deployed version: the one that its link names, unless a rollback has withdrawn that. */

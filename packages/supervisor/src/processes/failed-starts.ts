@@ -1,0 +1,66 @@
+import type { Config } from '@limpet/config';
+import type { Reason } from '../base/events.ts';
+import { hasTriedEnough } from './back-off.ts';
+
+/** The starts of one node that have failed in a row. */
+export class FailedStarts {
+  /** The app does not start, so commands wait no longer for this node. Limpet may still try to start it. */
+  isFinal = false;
+  #count = 0;
+  #first: { readonly why: Reason; readonly startedAt: number } | null = null;
+
+  /** Returns the reason to show. The first cause leads, because it may have caused the later ones, as by leaving a lock behind. */
+  record(why: Reason, startedAt: number, nowMs: number): Reason {
+    this.#first ??= { why, startedAt };
+    this.#count += 1;
+    this.isFinal ||= hasTriedEnough(this.#count, nowMs - this.#first.startedAt);
+    const { text, open } = this.#first.why;
+    // Pids, times and ports differ between starts that fail in the same way.
+    if (why.text.replace(/\d+/g, '') === text.replace(/\d+/g, '')) return this.#first.why;
+    return { text: `${text} (at its latest start: ${why.text})`, open };
+  }
+
+  clear(): void {
+    this.isFinal = false;
+    this.#count = 0;
+    this.#first = null;
+  }
+}
+
+/** A worker that was not ready within `--ready-timeout`, and has been sent SIGTERM. */
+export interface OverdueStart {
+  /** What the app has not done. */
+  readonly why: string;
+  /** It is the first to run its code, so it may be migrating a database. */
+  readonly isFirst: boolean;
+  /** How long it may go on before it is killed. */
+  readonly graceMs: number;
+  /** `ready`: it has finished its start after all. Null: neither has happened. */
+  outcome: 'ready' | 'killed' | null;
+}
+
+type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'>;
+
+/** A migration that is cut may leave a lock or half a schema behind, so a first worker gets the whole ready timeout once more. */
+export function planOverdueStart(options: ReadyOptions, isFirst: boolean): OverdueStart {
+  const { readyTimeoutMs, ownEndMs, waitReady, readyPath, appPort } = options;
+  const steps = [
+    appPort === null ? 'listen on a port' : `listen on port ${appPort}`,
+    ...(waitReady ? ["call process.send('ready')"] : []),
+    ...(readyPath === null ? [] : [`respond to ${readyPath} with a status from 200 to 399`]),
+  ];
+  const why = `it did not ${steps.join(' and ')} within ${readyTimeoutMs / 1_000} s (--ready-timeout)`;
+  return { why, isFirst, graceMs: isFirst ? Math.max(readyTimeoutMs, ownEndMs) : ownEndMs, outcome: null };
+}
+
+/** The reason while the worker still runs. */
+export const describeOverdue = ({ why, isFirst, graceMs }: OverdueStart): string =>
+  `${why}. Limpet has sent it SIGTERM, and kills it after ${graceMs / 1_000} s${isFirst ? ', so that a database migration can end first' : ''}`;
+
+/** The reason when the worker has ended. */
+export function describeOverdueEnd({ why, isFirst, graceMs, outcome }: OverdueStart): string {
+  if (outcome === 'ready') return `${why}, but only later. Raise that option, and try again`;
+  if (!isFirst) return why;
+  const end = outcome === 'killed' ? `Limpet killed it ${graceMs / 1_000} s after SIGTERM` : 'It ended after SIGTERM';
+  return `${why}. ${end}. If it was migrating a database, check that migration and its lock, and raise the option before you try again`;
+}
