@@ -6,6 +6,7 @@ export { type LinkListener, listen } from './link/listen.ts';
 export { Prover, peerNameOf, Verifier } from './link/proof.ts';
 export { SupervisorLink, type SupervisorMessage, welcomeMs } from './link/supervisor-link.ts';
 export { clockZeroNow, clusterClock } from './process/cluster-clock.ts';
+export { spareUnsentResponses } from './process/idle-connections.ts';
 export { afterInput, InputTimeout } from './process/input-timeout.ts';
 export { every, idleTurnMs, Pace, processPace } from './process/pace.ts';
 export { availableProcessors, isOutOfFiles, readOpenFilesMax, watchUsage } from './process/resources.ts';

@@ -9,6 +9,7 @@ import {
 } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
 import { createSessionIdGenerator } from '@limpet/session-log';
+import { spareUnsentResponses } from '@limpet/transport';
 import { RunningRequests } from './admission/admission.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
@@ -234,7 +235,9 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     reportOnce: (subject, text) => new PortMarker(run.sockets, `said-${subject}`).make() && print(text),
     ownPorts,
     configured: startAppReports(control),
-    chosen: () => {
+    chosen: (server) => {
+      // The app may close its server itself, as on a signal that a service manager sends to every process.
+      spareUnsentResponses(server, () => running.open().some(({ response }) => response?.writableEnded));
       if (!welcome.readyPath) readiness.listens();
       else if (!isChecking) void checkReadyPath(welcome.readyPath);
     },

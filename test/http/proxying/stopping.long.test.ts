@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { waitUntil } from '../../support/wait-until.ts';
 import { request } from '../rig/duties.ts';
 import { FrameClient, frame, get, headers, uint32 } from '../rig/http2-frames.ts';
 import { startHttp2Rig } from '../rig/http2-rig.ts';
@@ -124,8 +125,10 @@ describe('stop: tunnels', () => {
   test('an open tunnel: does not keep the balancer', async () => {
     rig = await Rig.start();
     await openTunnel(rig);
-    rig.cluster.balancer?.stop(graceMs);
-    await until(() => rig.cluster.ended.length === 1);
+    // Longer than this test may take.
+    rig.cluster.balancer?.stop(24 * 3_600_000);
+    await waitUntil(() => rig.cluster.ended.length === 1, { what: 'the end of the balancer' });
+    expect(rig.cluster.told.filter(({ kind }) => kind === 'cut')).toEqual([]);
   });
 });
 

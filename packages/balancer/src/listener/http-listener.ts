@@ -2,7 +2,7 @@ import { type AddressInfo, type ListenOptions, Server, type Socket } from 'node:
 import { freemem, totalmem } from 'node:os';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout, spareUnsentResponses } from '@limpet/transport';
 import { setKeepAliveTimeout } from '../connection/closing.ts';
 import { SendQueues } from '../connection/send-queues.ts';
 import { closeOnTlsError, type Tls } from '../connection/tls.ts';
@@ -59,6 +59,7 @@ export class HttpListener {
 
   #prepare(server: Http1Server, onError: (error: Error) => void): Http1Server {
     server.on('error', onError);
+    spareUnsentResponses(server, () => this.#hasUnsent());
     const watch = (socket: Socket): void => this.#slow.watch(socket, performance.now());
     const enter = (socket: Socket): void => {
       if (!(server instanceof TlsServer)) watch(socket);
@@ -125,16 +126,17 @@ export class HttpListener {
 
   /** All responses have been passed to the kernel completely. */
   get hasResponded(): boolean {
-    return this.#context.responses.count === 0 && this.#http2?.hasResponded !== false;
+    return !this.#hasUnsent() && this.#http2?.hasResponded !== false;
   }
 
+  #hasUnsent(): boolean {
+    return this.#context.responses.count > 0;
+  }
+
+  /** HTTP/1 connections stay while any response is unsent. A request that arrives meanwhile is served with `Connection: close`. */
   closeIdle(): void {
-    // Node considers a connection idle once its response is written, even if much is still buffered. So none is closed until all responses
-    // are flushed. A request that arrives meanwhile is served with `Connection: close`.
-    if (this.#context.responses.count === 0) {
-      for (const server of this.#servers) server.closeIdleConnections();
-      this.#fast.closeIdle();
-    }
+    for (const server of this.#servers) server.closeIdleConnections();
+    if (!this.#hasUnsent()) this.#fast.closeIdle();
     this.#http2?.close();
   }
 
