@@ -307,6 +307,8 @@ export class Balancer {
       case 'find':
       case 'flush':
       case 'close-websockets':
+      case 'stand-by':
+      case 'serve':
         return;
       default:
         unreachable(message);

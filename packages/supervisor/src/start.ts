@@ -10,7 +10,7 @@ import { killNode, onWorkerEnd } from './cluster/failover.ts';
 import { watchIdleness } from './cluster/idle.ts';
 import { controlHandlers } from './cluster/messages.ts';
 import { advanceRestarts, restartNodes } from './cluster/operations.ts';
-import { publishPlacement, rebalance } from './cluster/placement.ts';
+import { publishStandby, rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
 import { reloadCluster } from './cluster/reload.ts';
@@ -131,7 +131,7 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
     } else applyTakeover(cluster, takeover);
     // Pins are only in the views, so an inherited one passes them on.
     cluster.overrides.replace(cluster.views.view?.homing?.exceptions ?? []);
-    publishPlacement(cluster);
+    publishStandby(cluster);
     recordAddresses(cluster);
     writeOptions(cluster.run.options, cluster.recorded, cluster.warn);
     cluster.guard = new RunDirectoryGuard(environment, cluster.sessionLog);

@@ -43,6 +43,7 @@ import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
 import { lowerHelperPriority } from './process/thread-priority.ts';
 import { yieldWhileLoading } from './process/yield-processor.ts';
 import { startReports } from './reports.ts';
+import { standByOnRequest } from './standby.ts';
 import { GracefulStop } from './stop.ts';
 import { createEmptySession, findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
 import { openExternalStore, openLogStore, type StoreOptions, type WorkerStore } from './store/store.ts';
@@ -172,6 +173,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
       void stopper.stop(message.graceMs, { ...message, last });
     }
   });
+  standByOnRequest(control, admission);
   const ownFolders = [run.sockets, welcome.sessionLog?.folder ?? run.sockets];
   // The app may share the client that a store module exports.
   const ownsEarlyConnections = welcome.store.includes('://');

@@ -3,13 +3,12 @@ import type { RunningRequest, RunningRequests } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { WebSockets } from './http/websockets.ts';
 import type { AppSocketPath } from './listen/app-socket.ts';
+import { isEventStream, serveUntilLull } from './lull.ts';
 
 /** The time for the app's own shutdown, unless the supervisor sets one. */
 const ownEndMsDefault = 2_000;
 /** Time to read the requests that a balancer sent before it knew of the stop, so that they get their 421. */
 const onTheirWayMs = 50;
-/** A request that is waited for may become an event stream. That is noticed after this time. */
-const recheckMs = 1_000;
 /** A signal may come before the close of a dead supervisor's link. It still counts if the link closes within this time. */
 const linkCloseMs = 1_000;
 /** The time in which a signal that the app has sent to itself reaches its listeners. */
@@ -115,7 +114,7 @@ export class GracefulStop {
     if (this.#stopping) return;
     this.#stopping = true;
     const endsAt = performance.now() + graceMs;
-    const lull = flushes ? await this.#serveUntilLull(endsAt) : null;
+    const lull = flushes && this.#handler !== null ? await serveUntilLull(this.#handler, endsAt, isEventStream) : null;
     this.#beforeStop();
     this.#handler?.admission.stop();
     this.#endpoint.shut();
@@ -128,34 +127,6 @@ export class GracefulStop {
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
     await last?.();
     this.#signalApp(ownEndMs);
-  }
-
-  /**
-   * The only node keeps serving while slow requests finish, because every request that it refuses waits for its successor. When they have,
-   * it holds new requests back; if those that began meanwhile turn out to be slow, it serves again. Resolves while new requests are held back.
-   * `remaining`: the event streams, and at `endsAt` all that still run.
-   */
-  async #serveUntilLull(endsAt: number): Promise<{ readonly remaining: readonly RunningRequest[]; release(): void }> {
-    const leftMs = (): number => endsAt - performance.now();
-    const holdMs = this.#handler?.holdMs ?? 0;
-    const finish = async (runs: readonly RunningRequest[], waitMs: number): Promise<boolean> => {
-      const isDone = (): boolean => runs.every((run) => run.isLingering || isEventStream(run));
-      const until = performance.now() + waitMs;
-      while (!isDone() && performance.now() < until)
-        await this.#running.until(isDone, Math.min(recheckMs, until - performance.now()));
-      return isDone();
-    };
-    for (;;) {
-      await finish(this.#running.open(), leftMs() - holdMs);
-      const release = this.#handler?.admission.hold() ?? (() => {});
-      const runs = this.#running.open();
-      // Requests that began after a later release would have less than `holdMs` to finish.
-      const isLast = leftMs() < 2 * holdMs;
-      if ((await finish(runs, isLast ? leftMs() : holdMs)) || isLast)
-        return { remaining: runs.filter(({ isLingering }) => !isLingering), release };
-      release();
-      await after(0);
-    }
   }
 
   /**
@@ -182,11 +153,6 @@ export class GracefulStop {
     process.emit(signal, signal);
   }
 }
-
-/** Its client reconnects by itself, and it may never end. Headers that are passed to `writeHead` are only in `_header`. */
-const isEventStream = ({ response }: RunningRequest): boolean =>
-  response?.req.method === 'GET' &&
-  /^content-type: *text\/event-stream/im.test(String(Reflect.get(response, '_header')));
 
 /** Omits the query, which may contain secrets. */
 function reportCut(runs: readonly RunningRequest[], graceMs: number): void {

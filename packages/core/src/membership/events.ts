@@ -41,6 +41,11 @@ export type MembershipEvent =
   | { readonly kind: 'want'; readonly nodes: readonly NodeId[] }
   /** The desired placement rules. Weights and overrides may name nodes that are not members. */
   | { readonly kind: 'rules'; readonly rules: PlacementRules }
+  /**
+   * These nodes run, but stay out of the ring. Those that are in it leave it in the view in which another node joins, so that the two never
+   * serve together, and that view has `rules`. They are not drained, and can return in the same way.
+   */
+  | { readonly kind: 'standby'; readonly nodes: readonly NodeId[]; readonly rules: PlacementRules }
   /** A balancer has served this many requests since its last report. */
   | { readonly kind: 'traffic'; readonly requests: number }
   /** During a slow start: the utilization of the member's event loop in this view, from 0 to 1. */
@@ -50,7 +55,7 @@ export type MembershipEvent =
 export type MembershipEffect =
   /** Write to disk, then send to every process. */
   | { readonly kind: 'publish'; readonly view: View; readonly deaths: readonly Death[] }
-  /** Every member is done with this view, and no slow start is under way. `whole`: every wanted node is in the ring or given up. */
+  /** Every member is done with this view, and no slow start is under way. `whole`: every wanted node is in the ring, on standby or given up. */
   | { readonly kind: 'settled'; readonly view: ViewNumber; readonly whole: boolean }
   /** The worker is out of the ring and no longer needed. Tell it to finish its requests and exit. */
   | { readonly kind: 'drained'; readonly node: NodeId; readonly incarnation: number }

@@ -43,6 +43,8 @@ export class Membership {
   readonly #leavers = new Map<NodeId, number>();
   /** Ready and outside the ring: joined one at a time, in order of arrival. */
   readonly #candidates = new Map<NodeId, JoinCandidate>();
+  /** Wanted, and candidates when they are ready, but not joined. */
+  #standby: readonly NodeId[] = [];
   readonly #givenUp = new Set<NodeId>();
   /** Nodes that have been in a ring. */
   readonly #known = new Set<NodeId>();
@@ -110,6 +112,13 @@ export class Membership {
       case 'rules':
         this.#requestPlacementRules(event.rules, nowMs);
         return this.#move(nowMs);
+      case 'standby':
+        this.#standby = event.nodes;
+        if (
+          !isSamePlacementRules(event.rules, this.#pendingRules?.desired ?? this.#view?.homing ?? defaultPlacementRules)
+        )
+          this.#requestPlacementRules(event.rules, nowMs);
+        return this.#applyWanted(nowMs);
       case 'traffic':
         this.#slowStart.recordRequests(event.requests, nowMs);
         return [];
@@ -211,9 +220,12 @@ export class Membership {
   #move(nowMs: number): readonly MembershipEffect[] {
     const view = this.#view;
     if (this.#awaitsTakeover) return [];
+    const joiners = [...this.#candidates.keys()].filter((node) => !this.#standby.includes(node));
     if (view === null || view.ring.length === 0) {
-      return this.#candidates.size > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view, nowMs)] : [];
+      return joiners.length > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view, joiners, nowMs)] : [];
     }
+    const replaced = view.ring.filter((node) => this.#standby.includes(node));
+    if (joiners.length > 0 && replaced.length > 0) return [this.#changeOver(view, joiners, replaced, nowMs)];
     this.#queueLeavers(view, nowMs);
     if (
       this.#pendingRules !== null &&
@@ -221,14 +233,14 @@ export class Membership {
     )
       this.#pendingRules = null;
     const move = decideRingChange({
-      joiners: [...this.#candidates.keys()].map((node) => ({ node, returning: this.#known.has(node) })),
+      joiners: joiners.map((node) => ({ node, returning: this.#known.has(node) })),
       leaver: view.ring.length > 1 ? this.#firstLeaver() : null,
       rulesSinceMs: this.#pendingRules?.sinceMs ?? null,
       // A rollback or a pin link does not wait for the end of a slow start.
       settled:
         this.#settled || (view.slowStart !== undefined && this.#pendingRules !== null && this.#leavers.size === 0),
       leaving: view.leaving.some((id) => !this.#candidates.has(id)),
-      missing: this.#wanted.some((node) => this.#known.has(node) && this.#isMissing(view, node)),
+      missing: this.#wanted.some((node) => this.#known.has(node) && this.#isMissing(view.ring, node)),
       last: this.#lastMove,
       nowMs,
     });
@@ -241,6 +253,14 @@ export class Membership {
     if (!wasSettled || this.#view === null || !differsOnlyInOverrides(view, this.#view)) return [published];
     for (const { id } of Object.values(view.members)) this.#done.add(id);
     return [published, ...this.#settle(), ...this.#move(nowMs)];
+  }
+
+  #changeOver(view: View, joiners: readonly NodeId[], replaced: readonly NodeId[], nowMs: number): MembershipEffect {
+    const joined = joiners.reduce((next, node) => this.#viewWithCandidate(next, node), view);
+    const homing = this.#pendingRules?.desired ?? view.homing;
+    const next = { ...replaced.reduce(draining, joined), ...(homing !== undefined && { homing }) };
+    for (const node of replaced) this.#rejoin(next, node);
+    return this.#publish(next, nowMs);
   }
 
   #contentOf(move: Exclude<RingChange, { kind: 'wait' }>, view: View, nowMs: number): View {
@@ -274,32 +294,40 @@ export class Membership {
     return null;
   }
 
-  #isMissing({ ring }: View, node: NodeId): boolean {
-    return this.#isWanted(node) && !ring.includes(node) && !this.#givenUp.has(node) && !this.#candidates.has(node);
+  /** Whether the node should be in the ring, and can be expected there. */
+  #isExpected(node: NodeId): boolean {
+    return this.#isWanted(node) && !this.#givenUp.has(node) && !this.#standby.includes(node);
+  }
+
+  #isMissing(ring: readonly NodeId[], node: NodeId): boolean {
+    return this.#isExpected(node) && !ring.includes(node) && !this.#candidates.has(node);
   }
 
   #viewWithCandidate(view: View, id: NodeId): View {
+    return withJoinedMember(view, this.#takeCandidate(id));
+  }
+
+  #takeCandidate(id: NodeId): Member {
     const candidate = this.#candidates.get(id);
     assert(candidate !== undefined, 'a joining node is a candidate');
     this.#candidates.delete(id);
-    return withJoinedMember(view, { id, ...candidate });
+    return { id, ...candidate };
   }
 
   /** The first view waits for all wanted nodes, at most `firstViewWaitMs`. Late nodes join afterwards. */
   #mayStart(nowMs: number): boolean {
-    const awaited = (node: NodeId) => this.#isWanted(node) && !this.#candidates.has(node) && !this.#givenUp.has(node);
+    const awaited = (node: NodeId) => this.#isMissing([], node);
     return (
       !this.#wanted.some(awaited) || (this.#firstReadyAt !== null && nowMs - this.#firstReadyAt >= firstViewWaitMs)
     );
   }
 
-  /** The ring is empty: all candidates enter it at once. Members that are leaving stay until they have ended. */
-  #publishFirst(empty: View | null, nowMs: number): MembershipEffect {
+  /** The ring is empty: all joiners enter it at once. Members that are leaving stay until they have ended. */
+  #publishFirst(empty: View | null, joiners: readonly NodeId[], nowMs: number): MembershipEffect {
     const members: Record<string, Member> = { ...empty?.members };
-    const leaving = (empty?.leaving ?? []).filter((id) => !this.#candidates.has(id));
-    for (const [id, candidate] of this.#candidates) members[id] = { id, ...candidate };
-    const ring = sorted([...this.#candidates.keys()]);
-    this.#candidates.clear();
+    const leaving = (empty?.leaving ?? []).filter((id) => !joiners.includes(id));
+    for (const id of joiners) members[id] = this.#takeCandidate(id);
+    const ring = sorted(joiners);
     const { copies, keyId } = this.#options;
     const number = empty?.number ?? 0;
     const homing = this.#pendingRules?.desired ?? empty?.homing;
@@ -353,9 +381,7 @@ export class Membership {
       effects.push({ kind: 'drained', node, incarnation: member.incarnation });
     }
     if (view.slowStart !== undefined) return effects;
-    const whole = this.#wanted.every(
-      (node) => !this.#isWanted(node) || view.ring.includes(node) || this.#givenUp.has(node),
-    );
+    const whole = this.#wanted.every((node) => !this.#isExpected(node) || view.ring.includes(node));
     // `settled` is repeated only if `whole` changes, through the operator or because a node is given up.
     if (this.#settled && whole === this.#whole) return effects;
     this.#settled = true;

@@ -166,6 +166,12 @@ export type FromSupervisor =
   | { readonly kind: 'flush' }
   /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames. */
   | { readonly kind: 'close-websockets' }
+  /**
+   * To a worker that another is about to replace: let the running requests end within `graceMs`, hold new ones back, and close sockets and
+   * event streams; answered by `standing-by`. The hold ends with a view whose ring lacks the worker, or with `serve`.
+   */
+  | { readonly kind: 'stand-by'; readonly sequence: number; readonly graceMs: number }
+  | { readonly kind: 'serve' }
   /** To a worker: its `NODE_APP_INSTANCE` from now on. */
   | { readonly kind: 'instance'; readonly number: number }
   /** To a worker: its sockets were deleted and their folder has been made again; listen on new ones. */
@@ -294,6 +300,8 @@ export type ToSupervisor =
   | { readonly kind: 'reset'; readonly node: NodeId; readonly incarnation: number }
   /** From a balancer that was told to stop: so many requests still ran when its time was over. */
   | { readonly kind: 'cut'; readonly requests: number }
+  /** `running`: requests that did not end in time, and go on beside those of the next worker. */
+  | { readonly kind: 'standing-by'; readonly sequence: number; readonly running: number }
   | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean }
   /** From a balancer: a user has followed a pin link, so move the user's sessions to its target. */
   | { readonly kind: 'put'; readonly family: SessionFamily; readonly to: PinTarget }

@@ -16,6 +16,8 @@ export interface LongRunningCommand<Q extends Query> {
   readonly body?: QueryBody<Q>;
   /** It ends workers, and so the sessions that the app keeps in them. */
   readonly endsWorkers?: boolean;
+  /** Printed before the progress. */
+  readonly warning?: string | undefined;
   isDone(status: Status): boolean;
   /** Returns the progress line. */
   describe(status: Status): string;
@@ -34,6 +36,7 @@ export async function runToCompletion<Q extends Query>(
   const begin = performance.now();
   const asJson = call.flags.has('--json');
   if (operation.question !== undefined) await ask(operation.question, operation.body as QueryBody<Q>);
+  if (!asJson && operation.warning !== undefined) call.screen.out(`warning: ${operation.warning}`);
   let isWarned = asJson || operation.endsWorkers !== true;
   let hasNamedFailing = asJson || operation.endsWorkers !== true;
   const overdue = new Set<string>();
@@ -92,6 +95,25 @@ export function findFailedNode({ nodes }: Status, ids: readonly string[]): strin
     if (node.failsToStart) return `${id} does not start: ${node.reason}`;
   }
   return null;
+}
+
+/** Why none of the version's nodes will serve, or null. */
+export function findFailedVersion(status: Status, name: string): string | null {
+  const { nodes = [] } = status.versions.find((one) => one.name === name) ?? {};
+  const [first = null, ...others] = nodes.map((id) => findFailedNode(status, [id]));
+  return first === null || others.includes(null) ? null : `${name} cannot take the users: ${first}`;
+}
+
+/** Why the rollout waits for the operator, or null. Its target cannot serve, and the supervisor has no version to go back to. */
+export function findStalledRollout(status: Status): string | null {
+  const { rollout, lastRecall, versions } = status;
+  if (rollout === null) return null;
+  if (lastRecall?.version === rollout.from) {
+    const why = findFailedVersion(status, rollout.to);
+    return why && `${rollout.from} has to be rolled back (${lastRecall.why}), but ${why}`;
+  }
+  const isLeft = versions.some(({ name, nodes }) => name === rollout.from && nodes.length === 0);
+  return isLeft || (rollout.moved === 100 && !rollout.isOneStep) ? findFailedVersion(status, rollout.to) : null;
 }
 
 /** `n2: 120 of 5,004 sessions to hand over, 4,800/s, about 1.2 s left`. */

@@ -19,7 +19,7 @@ import {
   recallOf,
   versionFlags,
 } from '../command-line/flag-values.ts';
-import { findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
+import { findFailedNode, findStalledRollout, runToCompletion } from '../command-line/long-running-command.ts';
 import { formatPoolVersions, formatVersions } from '../output/format-pools.ts';
 
 const sharePercent = 5;
@@ -33,6 +33,7 @@ async function start(call: Invocation, ask: Ask, [file]: readonly string[]): Pro
     nodes: readFlag(call, '--nodes', whole(1, 256), 1),
   });
   return runToCompletion(call, {
+    warning: made.warning,
     isDone: (status) =>
       status.settled && recallOf(status, made.name) === null && made.nodes.every((node) => status.ring.includes(node)),
     describe: () => `${made.name} starts on ${made.nodes.join(' ')}`,
@@ -70,6 +71,7 @@ async function recall(call: Invocation, ask: Ask, [version = '']: readonly strin
     isDone: ({ versions }) => versions.every(({ name }) => name !== version),
     describe: ({ rollout }) =>
       rollout === null ? `stopping the nodes of ${version}` : `moving the users of ${version} back to ${rollout.to}`,
+    failure: findStalledRollout,
     done: `${version} is removed, and its users have moved back`,
   });
 }

@@ -1,7 +1,12 @@
 import { duration, options, whole } from '@limpet/config';
 import { clientCommand, connect, flag, jsonFlag } from '../command-line/command.ts';
 import { explainRemoval, readFlag, readVersion, versionFlags } from '../command-line/flag-values.ts';
-import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import {
+  describeMove,
+  findFailedVersion,
+  findStalledRollout,
+  runToCompletion,
+} from '../command-line/long-running-command.ts';
 
 import { formatAge } from '../output/units.ts';
 
@@ -13,7 +18,7 @@ export const deploy = clientCommand({
   usage: 'deploy [<file>] [--keep-old <time>] [--over <time>] [options]',
   summary: 'replaces the running version of the app with a new one, under load',
   about:
-    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
+    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. With one node, all users change over in one step, so that two processes never serve at once. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
   words: [0, 1],
   wordName: 'the file of the new version',
   flags: [
@@ -23,7 +28,7 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'How long the users take to move, or with --keep-old, how long errors lead to a rollback. Default: 30s.',
+      'How long the users take to move, or with --keep-old, how long errors lead to a rollback. Default: 30s, but with one node the users move in one step.',
     ),
     flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
     ...versionFlags,
@@ -42,8 +47,9 @@ export const deploy = clientCommand({
     const keepMs = readFlag<number | null>(call, '--keep-old', options.keepOld.reader, null);
     const nodes = readFlag<number | null>(call, '--nodes', whole(1, 256), null);
     const ask = await connect(call);
-    const made = await ask('deploy', { ...fresh, nodes, overMs, keepMs });
+    const made = await ask('deploy', { ...fresh, nodes, overMs, isOverDefault: !call.flags.has('--over'), keepMs });
     return runToCompletion(call, {
+      warning: made.warning,
       endsWorkers: true,
       isDone: ({ versions, rollout }) => rollout === null && versions[0]?.name === made.name,
       describe: (status) => {
@@ -52,6 +58,9 @@ export const deploy = clientCommand({
         if (rollout.from === made.name) return `${made.name} is rolled back: its nodes are stopping`;
         if (status.versions.some(({ name, keptUntilMs }) => name === rollout.from && keptUntilMs !== null))
           return `${made.name} serves each page load, and is watched for errors`;
+        if (rollout.isOneStep && rollout.moved === 0) return `${made.name} starts, and then all users change over`;
+        if (rollout.isOneStep && status.versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0))
+          return `${made.name} serves all users, and is watched for errors`;
         if (rollout.moved === 0)
           return `${made.name} starts: ${made.nodes.filter((node) => ring.includes(node)).length} of ${made.nodes.length} nodes`;
         return rollout.moved < 100
@@ -60,7 +69,9 @@ export const deploy = clientCommand({
       },
       // A script may deploy again as soon as this returns, so the rollback has to be over.
       failure: (status) =>
-        status.versions.some(({ name }) => name === made.name) ? null : explainRemoval(status, made.name),
+        status.versions.some(({ name }) => name === made.name)
+          ? findStalledRollout(status)
+          : explainRemoval(status, made.name),
       done({ versions: [, old] }) {
         const names = `the nodes have new names: ${made.nodes.join(', ')}`;
         if (old?.keptUntilMs == null || old.nodes.length === 0) return `${made.name} serves all users; ${names}`;
@@ -83,8 +94,13 @@ export const rollback = clientCommand({
     return runToCompletion(call, {
       endsWorkers: true,
       isDone: ({ versions, lastRecall, settled }) =>
-        settled && versions.every((one) => one.name !== lastRecall?.version),
-      describe: ({ lastRecall }) => `all users go to ${name}; stopping the nodes of ${lastRecall?.version}`,
+        settled && versions[0]?.name === name && versions.every((one) => one.name !== lastRecall?.version),
+      describe: ({ versions: [main], lastRecall }) =>
+        `all users go to ${name}; stopping the nodes of ${main?.name === name ? lastRecall?.version : main?.name}`,
+      failure: (status) =>
+        status.versions.some((one) => one.name === name)
+          ? findFailedVersion(status, name)
+          : explainRemoval(status, name),
       done: `${name} serves all users again`,
     });
   },

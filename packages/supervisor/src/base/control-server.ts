@@ -57,6 +57,7 @@ interface Replies {
   readonly create: 'created';
   readonly spawn: 'spawned';
   readonly probe: 'probed';
+  readonly 'stand-by': 'standing-by';
 }
 
 /** A connection that has not completed the handshake within this time is closed. */

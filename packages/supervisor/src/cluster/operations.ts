@@ -149,6 +149,8 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
     } else if (slot.incarnation === incarnation) {
       const { worker } = slot;
       if (worker === null || worker.readyAt === null || workers.all.some(({ isRestarting }) => isRestarting)) break;
+      // Only one of the two nodes of a changeover may serve, so neither can take the users of the other.
+      if (desired.now.rollout?.kind === 'changeover') break;
       if (cluster.health.isEveryNodeSuspect) {
         // No node could take over, and this one would not notice a request to stop.
         cluster.health.killIfHung(worker);

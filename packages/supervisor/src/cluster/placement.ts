@@ -10,7 +10,7 @@ import {
 } from '@limpet/core';
 import { badCommand } from '../base/events.ts';
 import { nodesOf } from '../settings/desired-state.ts';
-import { placementRulesOf } from '../settings/rollout.ts';
+import { placementRulesOf, standbyNodesOf } from '../settings/rollout.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { reportOperation, stepMembership } from './view-change.ts';
 
@@ -29,6 +29,12 @@ export const isPlacementPublished = (cluster: ClusterContext): boolean =>
 /** Passes changed placement rules to the membership machine. */
 export function publishPlacement(cluster: ClusterContext): void {
   if (!isPlacementPublished(cluster)) stepMembership(cluster, { kind: 'rules', rules: desiredRules(cluster) });
+}
+
+/** Tells the membership machine which nodes a changeover keeps out of the ring. Call when the rollout has changed. */
+export function publishStandby(cluster: ClusterContext): void {
+  const nodes = standbyNodesOf(cluster.desired.now);
+  stepMembership(cluster, { kind: 'standby', nodes, rules: desiredRules(cluster) });
 }
 
 /** A node with weight 2 gets twice as many users as one with 1. */

@@ -41,6 +41,13 @@ interface VersionBody {
   readonly errorsMax?: number | null;
 }
 
+interface DeployBody {
+  readonly overMs: number;
+  /** The operator has not chosen `overMs`, so a single node is replaced in one step. */
+  readonly isOverDefault?: boolean;
+  readonly keepMs?: number | null;
+}
+
 /** A drain of an upstream may take a week, and a killed node may stay down as long. */
 const delayMsMax = 7 * 24 * 60 * 60_000;
 const linkMsMax = 30 * 24 * 3_600_000;
@@ -79,14 +86,13 @@ const queries = {
     withNewEnvironment(cluster, false, () =>
       startCanary(cluster, readNewVersion(cluster, body), readNumber('share', body.share)),
     ),
-  deploy: (cluster, body: VersionBody & { readonly overMs: number; readonly keepMs?: number | null }) =>
+  deploy: (cluster, body: VersionBody & DeployBody) =>
     withNewEnvironment(cluster, true, () =>
-      deploy(
-        cluster,
-        readNewVersion(cluster, body),
-        readNumber('overMs', body.overMs),
-        readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
-      ),
+      deploy(cluster, readNewVersion(cluster, body), {
+        overMs: readNumber('overMs', body.overMs),
+        isOverDefault: body.isOverDefault === true,
+        keepMs: readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
+      }),
     ),
   rollback: (cluster) => rollBackDeploy(cluster),
   share(cluster, { version: name, share }: { readonly version: string; readonly share: number }) {

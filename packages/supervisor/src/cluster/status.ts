@@ -100,6 +100,8 @@ interface RolloutStatus {
   readonly to: string;
   /** Percent of the users that have left, or are leaving. */
   readonly moved: number;
+  /** Present if a single node is replaced, so that all users move at once. */
+  readonly isOneStep?: true;
 }
 
 interface BalancerStatus {
@@ -239,7 +241,12 @@ function describeVersions(
       keptUntilMs: kept?.untilMs ?? null,
       ...versionTotals.of(name),
     })),
-    rollout: rollout && { from: rollout.from, to: rollout.to, moved: Math.round(100 * rollout.part) },
+    rollout: rollout && {
+      from: rollout.from,
+      to: rollout.to,
+      moved: Math.round(100 * rollout.part),
+      ...(rollout.kind === 'changeover' && { isOneStep: true }),
+    },
     lastRecall: lastRecall && { version: lastRecall.version, why: lastRecall.why[audience] },
     exceptions: overrides.length,
   };

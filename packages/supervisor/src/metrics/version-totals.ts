@@ -18,7 +18,7 @@ interface SampledNode {
 }
 
 /** A version's error rate is judged over this time, and only with at least `requestsMin` requests. */
-const windowMs = 10_000;
+export const errorWindowMs = 10_000;
 const requestsMin = 20;
 
 const nothing: VersionCounters = { requests: 0, errors: 0, buckets: [] };
@@ -66,7 +66,7 @@ export class VersionTotals {
       if (owner !== undefined) this.#totals.set(owner, addVersionCounters(this.#totals.get(owner) ?? nothing, grown));
     }
     for (const [name, total] of this.#totals) {
-      const marks = (this.#marks.get(name) ?? []).filter(({ at }) => at > nowMs - windowMs);
+      const marks = (this.#marks.get(name) ?? []).filter(({ at }) => at > nowMs - errorWindowMs);
       this.#marks.set(name, [...marks, { at: nowMs, total }]);
     }
   }

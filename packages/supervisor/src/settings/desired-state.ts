@@ -149,7 +149,7 @@ export interface RestartRequest {
   readonly folder?: string;
 }
 
-export type Rollout = MoveRollout | SwitchRollout;
+export type Rollout = MoveRollout | SwitchRollout | ChangeoverRollout;
 
 /** Moves the users of the version named `from` to `to`. Afterwards `from` is removed and its nodes are stopped. */
 export interface MoveRollout extends RolloutCourse {
@@ -160,6 +160,13 @@ export interface MoveRollout extends RolloutCourse {
 export interface SwitchRollout extends RolloutCourse {
   readonly kind: 'switch';
   readonly keepMs: number;
+}
+
+/** For a single node: moves all users in one step, so that `from` and `to` never serve together. `part` is 0 before it, and 1 after it. */
+export interface ChangeoverRollout extends RolloutCourse {
+  readonly kind: 'changeover';
+  /** How long `to` has to serve before `from` is stopped. Null: this is a rollback, and no other may follow. */
+  readonly watchMs: number | null;
 }
 
 interface RolloutCourse {
@@ -230,14 +237,15 @@ function weightsOf(value: unknown): Weights {
   );
 }
 
-/** The file has no `kind`: there, `keepMs` marks a switch. */
+/** The file has no `kind`: there, `keepMs` marks a switch, and `watchMs` a changeover. */
 function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | null {
-  const { from, to, overMs, sinceMs, part, keepMs } = Object(value) as {
-    readonly [key in keyof SwitchRollout]?: unknown;
+  const { from, to, overMs, sinceMs, part, keepMs, watchMs } = Object(value) as {
+    readonly [key in keyof SwitchRollout | keyof ChangeoverRollout]?: unknown;
   };
   const isVersion = (name: unknown): name is string => versions.some((version) => version.name === name);
   if (!isVersion(from) || !isVersion(to) || typeof overMs !== 'number' || typeof part !== 'number') return null;
   const course = { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
+  if (typeof watchMs === 'number' || watchMs === null) return { kind: 'changeover', ...course, watchMs };
   return typeof keepMs === 'number' ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course };
 }
 

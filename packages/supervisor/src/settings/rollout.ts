@@ -1,5 +1,5 @@
-import { type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
-import type { AppVersion, DesiredState, MoveRollout } from './desired-state.ts';
+import { type NodeId, type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
+import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout } from './desired-state.ts';
 import { successorsOf } from './kept-versions.ts';
 
 /** Users move in this many groups, with one view each, so that few sessions move at a time. */
@@ -39,6 +39,33 @@ export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: Ro
   const due = 1 + Math.floor((groups * (facts.nowMs - (sinceMs ?? facts.nowMs))) / overMs);
   const part = Math.min(1, due / groups);
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
+}
+
+export interface ChangeoverFacts extends Pick<RolloutFacts, 'failure' | 'isSettled' | 'isSourceDown'> {
+  /** The worker that users move to is ready. */
+  readonly isTargetReady: boolean;
+  /** For how long that worker has been the one that serves; null if it does not serve. */
+  readonly servedMs: number | null;
+  /** The old version has a worker that can take the users back. */
+  readonly isSourceReady: boolean;
+}
+
+/** `hasNodes`: the old version still has nodes in the desired state. */
+export function decideChangeover(rollout: ChangeoverRollout, hasNodes: boolean, facts: ChangeoverFacts): RolloutStep {
+  if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
+  const { part, watchMs } = rollout;
+  const mayGoBack = watchMs !== null && (part === 0 || facts.isSourceReady);
+  if (mayGoBack && facts.failure !== null) return { kind: 'back', why: facts.failure };
+  if (part === 0) return facts.isTargetReady ? { kind: 'go', part: 1 } : { kind: 'wait' };
+  const isOver = facts.servedMs !== null && (!mayGoBack || facts.servedMs >= watchMs);
+  return { kind: isOver ? 'leave' : 'wait' };
+}
+
+/** The nodes that must not serve: in a changeover, those of the new version before the step, and those of the old one after it. */
+export function standbyNodesOf({ versions, rollout }: Pick<DesiredState, 'versions' | 'rollout'>): readonly NodeId[] {
+  if (rollout?.kind !== 'changeover') return [];
+  const waiting = rollout.part === 0 ? rollout.to : rollout.from;
+  return versions.find(({ name }) => name === waiting)?.nodes ?? [];
 }
 
 export function placementRulesOf(

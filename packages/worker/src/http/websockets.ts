@@ -51,6 +51,11 @@ export class WebSockets {
     for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length);
     if (this.#open.size > 0) await new Promise<void>((resolve) => this.#waiting.add(resolve));
   }
+
+  /** New WebSockets stay open again, after `closeAll`. */
+  acceptAgain(): void {
+    this.#isClosing = false;
+  }
 }
 
 class WebSocketEnd {

@@ -10,6 +10,8 @@ interface Recall {
 
 /** What a supervisor remembers of deploys besides the desired state. It is not stored. */
 export class DeployState {
+  /** Workers have been told to stand by, and have not all answered. */
+  awaitsStandby = false;
   #crashes = 0;
   #lastRecall: Recall | null = null;
 

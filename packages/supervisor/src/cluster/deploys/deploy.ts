@@ -1,5 +1,6 @@
 import { firstCanarySlot, isVersionName } from '@limpet/core';
 import { badCommand, ownReason } from '../../base/events.ts';
+import { errorWindowMs } from '../../metrics/version-totals.ts';
 import { type AppProgram, type AppVersion, freeNodes, nodesOf, versionsMax } from '../../settings/desired-state.ts';
 import { releaseVersionSlot } from '../../settings/kept-versions.ts';
 import { nextVersionSlot } from '../../settings/rollout.ts';
@@ -7,12 +8,13 @@ import type { ClusterContext } from '../context.ts';
 import { assertApp, clusterNodesMax, markAppApplied, setNodes } from '../operations.ts';
 import { publishPlacement } from '../placement.ts';
 import { welcomeBalancers } from '../welcome.ts';
+import { advanceChangeover, recallChangeover } from './rollout-changeover.ts';
 import { advanceMove, rollBack } from './rollout-move.ts';
 import { assertNoRollout, beginRollout, changeShare, findFailure, report } from './rollout-steps.ts';
 import { advanceKept, advanceSwitch, endKept } from './rollout-switch.ts';
 
 // The commands for versions of the app side by side. `deploy` only starts the new nodes and records a rollout. A timer then calls
-// `advanceVersions`, which takes the next step in rollout-move.ts or rollout-switch.ts.
+// `advanceVersions`, which takes the next step in rollout-move.ts, rollout-switch.ts or rollout-changeover.ts.
 
 /** A version to be started beside those that run. */
 export interface NewVersion extends Pick<AppVersion, 'errorsMax'> {
@@ -23,24 +25,58 @@ export interface NewVersion extends Pick<AppVersion, 'errorsMax'> {
   readonly nodes: number | null;
 }
 
-/** Starts a version, and has all users of the main one move to it within `overMs`, or with `keepMs` at their next page load. */
-export function deploy(cluster: ClusterContext, fresh: NewVersion, overMs: number, keepMs: number): AppVersion {
+/** What the operator has asked of a deploy. */
+export interface DeployTimes {
+  readonly overMs: number;
+  readonly isOverDefault: boolean;
+  readonly keepMs: number;
+}
+
+/** A version that has been started. `warning`: for the operator. */
+export type StartedVersion = AppVersion & { readonly warning?: string };
+
+/** How long the old worker of a single node stays on standby: the time over which the errors of a version are judged. */
+const watchMs = errorWindowMs;
+
+/** Starts a version, and has all users of the main one move to it: in steps, at their next page load, or with one node in one step. */
+export function deploy(cluster: ClusterContext, fresh: NewVersion, times: DeployTimes): StartedVersion {
+  const { overMs, isOverDefault, keepMs } = times;
   assertNoRollout(cluster);
   const version = startVersion(cluster, fresh, 0, false);
   const { name: from } = cluster.desired.main;
+  const isSingle = hasOneNode(cluster) && version.nodes.length === 1;
   const course = { from, to: version.name, overMs, sinceMs: null, part: 0 };
-  beginRollout(cluster, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
+  const isOneStep = isSingle && keepMs === 0 && (isOverDefault || overMs === 0);
+  if (isOneStep)
+    beginRollout(cluster, { kind: 'changeover', ...course, overMs: 0, watchMs: isOverDefault ? watchMs : 0 });
+  else beginRollout(cluster, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
   markAppApplied(cluster);
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
-  return version;
+  if (!isSingle || isOneStep) return version;
+  const remedy = keepMs > 0 ? 'deploy with --keep-old 0s and without --over' : 'deploy without --over';
+  return warnOfTwoProcesses(cluster, version, keepMs > 0 ? '--keep-old' : '--over', remedy);
+}
+
+const hasOneNode = ({ desired }: ClusterContext): boolean =>
+  desired.main.nodes.filter((node) => desired.wants(node)).length === 1;
+
+function warnOfTwoProcesses(
+  cluster: ClusterContext,
+  version: AppVersion,
+  cause: string,
+  remedy: string,
+): StartedVersion {
+  const warning = `with ${cause}, two processes will serve at once, each with its own memory, so one may overwrite what users have changed in the other. If the app needs a single process, ${remedy}, or use limpet restart instead`;
+  cluster.warn(warning);
+  return { ...version, warning };
 }
 
 /** Starts a version that gets `share` percent of the new users. */
-export function startCanary(cluster: ClusterContext, fresh: NewVersion, share: number): AppVersion {
+export function startCanary(cluster: ClusterContext, fresh: NewVersion, share: number): StartedVersion {
   const version = startVersion(cluster, fresh, share, true);
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
   welcomeBalancers(cluster);
-  return version;
+  return hasOneNode(cluster) ? warnOfTwoProcesses(cluster, version, 'a canary', 'use limpet deploy') : version;
 }
 
 function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number, isCanary: boolean): AppVersion {
@@ -91,7 +127,7 @@ export function advanceVersions(cluster: ClusterContext): void {
   cluster.versionTotals.sample(cluster.workers.slots);
   for (const version of desired.now.versions.slice(1)) {
     if (version.kept !== undefined) advanceKept(cluster, version);
-    else if (desired.now.rollout === null) {
+    else if (desired.now.rollout === null && !cluster.deploys.awaitsStandby) {
       const why = findFailure(cluster, version);
       if (why !== null) rollBack(cluster, version, why);
     }
@@ -99,10 +135,12 @@ export function advanceVersions(cluster: ClusterContext): void {
   const { rollout } = desired.now;
   if (rollout?.kind === 'switch') advanceSwitch(cluster, rollout);
   else if (rollout?.kind === 'move') advanceMove(cluster, rollout);
+  else if (rollout?.kind === 'changeover') advanceChangeover(cluster, rollout);
 }
 
 /** Sends all users of a version back to the main one; then its nodes end. */
 export function recallVersion(cluster: ClusterContext, name: string): void {
+  if (recallChangeover(cluster, name) !== null) return;
   const version = sideVersion(cluster, name);
   if (version.kept === undefined) rollBack(cluster, version, ownReason('as requested'));
   else if (version.nodes.length > 0) endKept(cluster, version, 'it is recalled');

@@ -3,19 +3,17 @@ import { ownReason, type Reason } from '../../base/events.ts';
 import type { AppVersion, MoveRollout } from '../../settings/desired-state.ts';
 import { decideRollout } from '../../settings/rollout.ts';
 import type { ClusterContext } from '../context.ts';
-import { setNodes } from '../operations.ts';
 import { isPlacementPublished, publishPlacement } from '../placement.ts';
-import { welcomeBalancers } from '../welcome.ts';
 import {
   assertNoRollout,
   beginRollout,
   changeShare,
-  endRollout,
   findFailure,
+  promote,
   recordRecall,
-  removeVersion,
-  report,
+  removeSource,
   reportRecall,
+  stopSource,
 } from './rollout-steps.ts';
 
 // A rollout of the kind `move`: users go to another version in steps. Its rollback is a move in the other direction.
@@ -44,13 +42,10 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
       publishPlacement(cluster);
       return;
     case 'leave':
-      setNodes(cluster, { versions: desired.versionsWith({ ...from, nodes: [] }) });
-      report(cluster, `all users of ${from.name} have moved: its nodes are stopping`);
+      stopSource(cluster, from);
       return;
     case 'end':
-      endRollout(cluster);
-      removeVersion(cluster, from.name);
-      report(cluster, `${from.name} is removed, and ${to.name} serves its users`);
+      removeSource(cluster, rollout);
       return;
     case 'back':
       rollBack(cluster, to, failure ?? ownReason(step.why));
@@ -60,21 +55,11 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
   }
 }
 
-/** The last users of `from` are about to move: removes its pins, and makes `to` the main version if `from` was. */
-function promote(cluster: ClusterContext, from: AppVersion, to: AppVersion): void {
-  const { desired } = cluster;
-  if (from === desired.main) {
-    const others = desired.now.versions.filter((one) => one !== from && one !== to);
-    desired.change({ versions: [{ ...to, share: 0 }, from, ...others], isDeployed: true });
-    welcomeBalancers(cluster);
-  }
-  cluster.overrides.settle(desired.now.versions, from.arm);
-}
-
 export function rollBack(cluster: ClusterContext, version: AppVersion, why: Reason): void {
   const { name: main } = cluster.desired.main;
   // The target of the running rollout can be recalled at any stage.
-  if (cluster.desired.now.rollout?.to !== version.name) assertNoRollout(cluster);
+  const { rollout } = cluster.desired.now;
+  if (rollout?.to !== version.name || rollout.kind === 'changeover') assertNoRollout(cluster);
   changeShare(cluster, version, 0);
   recordRecall(cluster, version, why);
   beginRollout(cluster, { kind: 'move', from: version.name, to: main, overMs: 0, sinceMs: null, part: 0 });

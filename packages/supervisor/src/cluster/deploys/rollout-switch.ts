@@ -11,8 +11,10 @@ import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf } from '../.
 import type { ClusterContext } from '../context.ts';
 import { setNodes } from '../operations.ts';
 import { isPlacementPublished } from '../placement.ts';
+import { recallChangeover } from './rollout-changeover.ts';
 import { rollBack } from './rollout-move.ts';
 import {
+  afterStandby,
   assertNoRollout,
   endRollout,
   findFailure,
@@ -21,6 +23,7 @@ import {
   removeVersion,
   report,
   reportRecall,
+  rollbackGraceMs,
 } from './rollout-steps.ts';
 
 // A rollout of the kind `switch` (`--keep-old`) moves nobody: it switches the main version, and `advanceKept` ends the old one later.
@@ -28,6 +31,7 @@ import {
 /** A rollout that keeps the old version: switches when the new nodes are ready, and then watches them for `overMs`. */
 export function advanceSwitch(cluster: ClusterContext, rollout: SwitchRollout): void {
   const { desired, views } = cluster;
+  if (cluster.deploys.awaitsStandby) return;
   const to = desired.versionNamed(rollout.to);
   const failure = findFailure(cluster, to);
   if (failure !== null) {
@@ -95,19 +99,35 @@ function stopKept(cluster: ClusterContext, versions: DesiredState['versions'], e
 /** Makes the newest kept version the main one again, for all users at once. Returns its name. */
 export function rollBackDeploy(cluster: ClusterContext): string {
   const { rollout } = cluster.desired.now;
+  const restored = rollout && recallChangeover(cluster, rollout.to);
+  if (restored !== null) return restored;
   if (rollout?.kind !== 'switch' || rollout.to !== cluster.desired.main.name) assertNoRollout(cluster);
-  restoreKept(cluster, ownReason('as requested'));
-  return cluster.desired.main.name;
+  return restoreKept(cluster, ownReason('as requested'));
 }
 
-function restoreKept(cluster: ClusterContext, why: Reason): void {
-  const { desired, workers } = cluster;
-  const [broken, ...others] = desired.now.versions;
+/** Returns the name of the version that is restored. A single node first ends its requests and closes its sockets. */
+function restoreKept(cluster: ClusterContext, why: Reason): string {
+  const { desired } = cluster;
+  const { main } = desired;
   const [newest] = keptOf(desired.now.versions);
   if (newest === undefined)
     throw badCommand(
       'no old version is kept: deploy its file again. A deploy with --keep-old can be rolled back at once',
     );
+  if (main.nodes.length > 1) switchBack(cluster, newest, why);
+  else
+    afterStandby(cluster, main, rollbackGraceMs(cluster), () => {
+      // It may have ended meanwhile.
+      const kept = keptOf(desired.now.versions).find(({ name }) => name === newest.name);
+      if (kept !== undefined) switchBack(cluster, kept, why);
+      return kept !== undefined;
+    });
+  return newest.name;
+}
+
+function switchBack(cluster: ClusterContext, newest: AppVersion, why: Reason): void {
+  const { desired, workers } = cluster;
+  const [broken, ...others] = desired.now.versions;
   const { kept: _, ...restored } = newest;
   const taken = [...nodesOf(desired.now), ...workers.slots.map(({ id }) => id)];
   const nodes = [...newest.nodes, ...freeNodes(taken, Math.max(0, broken.nodes.length - newest.nodes.length))];
