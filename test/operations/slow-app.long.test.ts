@@ -2,11 +2,14 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 test.each([
-  ['as long as the app needs to start', [], 200],
-  ['only until a deadline that the operator has set', ['--deadline', '500ms'], 503],
-])('requests wait for the only node %s', async (_, flags, status) => {
+  ['as long as the app needs to start, after a kill', 'kill', [], 200],
+  ['as long as the app needs to start, in a restart', 'restart', [], 200],
+  ['only until a deadline that the operator has set', 'kill', ['--deadline', '500ms'], 503],
+])('requests wait for the only node %s', async (_, cause, flags, status) => {
   const folder = temporaryFolder();
   const app = join(folder, 'app.mjs');
   const listen = 'createServer((_req, res) => res.end()).listen(process.env.PORT)';
@@ -15,6 +18,8 @@ test.each([
   const imports = "import { existsSync, writeFileSync } from 'node:fs'; import { createServer } from 'node:http';";
   writeFileSync(app, `${imports} setTimeout(() => ${listen}, ${delay});`);
   const cluster = await startCluster({ app, folder, nodes: 1, flags });
-  await cluster.kill('n1');
+  const ending = cause === 'kill' ? cluster.kill('n1') : operate(cluster, 'restart');
+  await waitUntil(async () => (await cluster.status()).nodes[0]?.incarnation === 2);
   expect((await fetch(cluster.url)).status).toBe(status);
+  await ending;
 });

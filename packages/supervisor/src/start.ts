@@ -14,6 +14,7 @@ import { publishStandby, rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
 import { reloadCluster } from './cluster/reload.ts';
+import { reportInstanceZero } from './cluster/restart-advice.ts';
 import { RunDirectoryGuard } from './cluster/run-directory-guard.ts';
 import { describeCluster, type Status, snapshotOf } from './cluster/status.ts';
 import { abandonCluster, abortCluster, stopCluster } from './cluster/stop.ts';
@@ -179,6 +180,7 @@ function startTasks(cluster: ClusterContext): () => void {
       advanceRestarts(cluster);
       advanceVersions(cluster);
       workers.sendInstanceNumbers();
+      reportInstanceZero(cluster);
     }),
     pace.every(readEveryMs, () => {
       // Sampled even without a viewer, so that a newly opened dashboard shows the last minutes.

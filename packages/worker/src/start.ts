@@ -28,6 +28,7 @@ import type { ServerInterceptor } from './http/app-server.ts';
 import { WebSockets } from './http/websockets.ts';
 import { AppSocketPath } from './listen/app-socket.ts';
 import { shareDatagramPorts } from './listen/datagram-ports.ts';
+import { EarlySocket } from './listen/early-socket.ts';
 import { ExtraPorts, PortMarker } from './listen/extra-ports.ts';
 import { patchListen } from './listen/listen-patch.ts';
 import { PortNotices, Readiness } from './listen/readiness.ts';
@@ -185,12 +186,21 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     print(text);
   };
   let startMemoryBytes: number | undefined;
+  let startInstance = 0;
+  const earlySocket = welcome.readyPath || welcome.waitReady ? new EarlySocket() : null;
   const readiness = new Readiness(welcome.waitReady, () => {
+    earlySocket?.close();
     findEsModules();
     stopYielding();
     flushCompileCache();
     startMemoryBytes ??= process.memoryUsage.rss();
-    control.send({ kind: 'ready', memoryBytes: startMemoryBytes, notes: notes.all, askedPort: listener.askedPort });
+    control.send({
+      kind: 'ready',
+      memoryBytes: startMemoryBytes,
+      notes: notes.all,
+      askedPort: listener.askedPort,
+      startInstance,
+    });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
   // join again.
@@ -212,11 +222,11 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   });
   const port = readPort(process.env.PORT);
   let isChecking = false;
-  const checkReadyPath = async (path: string): Promise<void> => {
+  const checkReadiness = async (socket: EarlySocket): Promise<void> => {
     isChecking = true;
-    const { path: socketPath, server } = await listener.openForReadyCheck();
-    await awaitReadyPath({ path, host: `localhost:${port}`, socketPath, report: print });
-    server.close();
+    await socket.open(endpoint.makePrivate(), (connection) => listener.acceptBeforeReady(connection));
+    const { readyPath: path } = welcome;
+    if (path) await awaitReadyPath({ path, host: `localhost:${port}`, socketPath: await socket.path, report: print });
     readiness.listens();
   };
   const listener = patchListen({
@@ -240,9 +250,11 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     chosen: (server) => {
       // The app may close its server itself, as on a signal that a service manager sends to every process.
       spareUnsentResponses(server, () => running.open().some(({ response }) => response?.writableEnded));
-      if (!welcome.readyPath) readiness.listens();
-      else if (!isChecking) void checkReadyPath(welcome.readyPath);
+      if (earlySocket === null) readiness.listens();
+      else if (!isChecking) void checkReadiness(earlySocket);
     },
+    earlySocket,
+    replaced: () => void control.send({ kind: 'replaced' }),
     closed: () => {
       const report = (): void => void (stopper.stopping || control.send({ kind: 'closed' }));
       report();
@@ -260,6 +272,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const alive = setInterval(() => {}, 60_000);
   const yieldMs = await control.mayRun;
   clearInterval(alive);
+  startInstance = Number(process.env.NODE_APP_INSTANCE);
   if (yieldMs > 0) stopYielding = yieldWhileLoading(yieldMs);
   prepareLazyFramework();
 }

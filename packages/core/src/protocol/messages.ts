@@ -229,6 +229,8 @@ export type ToSupervisor =
       readonly memoryBytes?: number;
       readonly notes: readonly string[];
       readonly askedPort?: number | null;
+      /** The `NODE_APP_INSTANCE` with which the app began to run. */
+      readonly startInstance?: number;
     }
   /** From a worker: what the app has set on its server, and texts about other settings that do not have their effect. */
   | { readonly kind: 'app-settings'; readonly server: ServerSettings; readonly warnings: readonly string[] }
@@ -238,6 +240,8 @@ export type ToSupervisor =
   | { readonly kind: 'active' }
   /** The app has closed its server, and its process still runs. */
   | { readonly kind: 'closed' }
+  /** The app has closed a server that had served users, and another one has taken its place. */
+  | { readonly kind: 'replaced' }
   /** Repeated while true: the worker has taken over every session that this view gives it. */
   | {
       readonly kind: 'done';

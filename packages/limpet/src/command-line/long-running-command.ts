@@ -60,9 +60,12 @@ export async function runToCompletion<Q extends Query>(
       call.screen.out(`warning: ${id} is not ready: ${reason}`);
     }
     const why = operation.failure?.(status) ?? null;
+    const isDone = why === null && operation.isDone(status);
+    if (!asJson && (isDone || why !== null))
+      call.screen.lines((status.restartAdvice ?? []).map((line) => `note: ${line}`));
     if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
     const takenMs = Math.round(performance.now() - begin);
-    if (operation.isDone(status)) {
+    if (isDone) {
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
       return printResult(call, { done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
     }

@@ -60,6 +60,7 @@ export interface ShownStatus
     | 'copies'
     | 'appSessions'
     | 'appMemory'
+    | 'restartAdvice'
     | 'lane'
     | 'pools'
     | 'versions'
@@ -126,6 +127,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...formatTrouble(status),
     ...formatTight(status),
     ...formatAdvice(status),
+    ...(status.restartAdvice ?? []),
     ...(status.appMemory ?? []),
     ...formatPools(status.pools),
   ];

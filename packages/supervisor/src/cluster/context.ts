@@ -115,6 +115,8 @@ export interface ClusterContext
   keepsUsersInMemory: boolean;
   /** Why the last rolling restart has stopped before its end; null if it has not. */
   abandonedRestart: Reason | null;
+  /** The advice on `NODE_APP_INSTANCE` as it was last logged. */
+  instanceAdvice: string | null;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
   readonly appSettings: AppSettings;
@@ -185,6 +187,7 @@ export function createContext(
     codeChanges: 0,
     keepsUsersInMemory: false,
     abandonedRestart: null,
+    instanceAdvice: null,
     isCutOff: false,
     appSettings: new AppSettings(),
     deploys: new DeployState(),

@@ -7,6 +7,7 @@ import type { ClusterContext } from './context.ts';
 import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
 import { runQuery } from './queries.ts';
+import { markFormerServers } from './restart-advice.ts';
 import { checkServing, joinWorker, stepMembership } from './view-change.ts';
 import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
 
@@ -84,10 +85,15 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.ports = message.notes;
       worker.startMemoryBytes ??= message.memoryBytes;
       worker.askedPort = message.askedPort ?? null;
+      worker.startInstance = message.startInstance ?? null;
       joinWorker(cluster, worker);
       return;
     case 'closed':
       replaceClosedWorker(cluster, worker);
+      if (worker.hasClosedServer) markFormerServers(cluster, worker);
+      return;
+    case 'replaced':
+      markFormerServers(cluster, worker);
       return;
     case 'done':
       worker.done = message.view;

@@ -21,6 +21,7 @@ import { fileOf } from '../settings/releases.ts';
 import type { PoolStatus } from '../upstreams/pool-status.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
 import type { MoveProgress } from './move-tracker.ts';
+import { findRestartAdvice } from './restart-advice.ts';
 
 /** The result of `limpet status --json` and `GET /api/status`. */
 export interface Status {
@@ -72,6 +73,8 @@ export interface Status {
   readonly appSessions?: AppSessions | null;
   /** What else the app keeps in each process, each line with its remedy. Absent from the status of an older supervisor. */
   readonly appMemory?: readonly string[];
+  /** Restarts that the app may need because of what it does only at its start, each with its command; absent if there are none. */
+  readonly restartAdvice?: readonly string[];
   /** The balancers' request parser. */
   readonly lane: Lane;
   /** The file of the main version, which a deploy replaces. Null: there are only pools. */
@@ -171,6 +174,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
   const { options, workers, desired, losses, deaths } = cluster;
   const { view, settled } = cluster.views;
   const refusals = cluster.balancers.refusals.recent(Date.now());
+  const restartAdvice = findRestartAdvice(cluster);
   const nodes = workers.slots.map((slot) => describeNode(cluster, slot, audience));
   return {
     view: view && { term: view.term, number: view.number },
@@ -202,6 +206,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     copies: copiesOf(options),
     appSessions: cluster.appSessions.current,
     appMemory: cluster.appMemory.current,
+    ...(restartAdvice.length > 0 && { restartAdvice }),
     lane: options.lane,
     appFile: options.app && fileOf(options.app, desired.main),
     runDir: cluster.run.path,

@@ -65,6 +65,10 @@ export class WorkerProcess {
   isConnected = false;
   /** The `NODE_APP_INSTANCE` that it was sent last. */
   instance: number | null = null;
+  /** The `NODE_APP_INSTANCE` with which its app began to run; null until it reports that. */
+  startInstance: number | null = null;
+  /** `replaced`: its app has closed its first server. `former`: it has not, but the app in another node has. */
+  server: 'first' | 'replaced' | 'former' = 'first';
   /** It was told to run the app's code. */
   runsApp = false;
   /** When it was ready, on the monotonic clock; null before. */

@@ -233,11 +233,15 @@ export class Workers {
     this.#startQueued();
   }
 
+  /** The nodes by their `NODE_APP_INSTANCE`. */
+  get instanceOrder(): readonly NodeId[] {
+    return numberInstances(this.#desired.now, (node) => this.findSlot(node)?.givenUp === true);
+  }
+
   /** Sends each worker its `NODE_APP_INSTANCE`, if that has changed. */
   sendInstanceNumbers(): void {
-    const order = numberInstances(this.#desired.now, (node) => this.findSlot(node)?.givenUp === true);
     // The node that loses the 0 is told before the node that gets it.
-    for (const [number, node] of [...order.entries()].reverse()) {
+    for (const [number, node] of [...this.instanceOrder.entries()].reverse()) {
       const worker = this.findSlot(node)?.worker;
       if (!worker?.isConnected || worker.instance === number) continue;
       worker.instance = number;

@@ -3,31 +3,42 @@ import type { MemoryFinding } from '@limpet/core';
 const several = (text: string): MemoryFinding => ({ text, withOneNode: false });
 const always = (text: string): MemoryFinding => ({ text, withOneNode: true });
 
-/** A deploy runs the old and the new version side by side, also with one node. */
-export const dataFileRemedy = 'Use a database such as SQLite, or --nodes 1 and restart instead of deploy';
+/** Each note names the harm, and ends with what the app's owner can do without changing its code. */
+const orOneNode = (harm: string, remedy: string): MemoryFinding =>
+  several(`${harm}. ${remedy}, or start with --nodes 1`);
 
-const limiter = several(
-  'each node counts alone, so a client gets the limit once at each. Give it a Redis or database store',
+/** The new worker of a deploy reads the file while the old one still writes it, also with one node. */
+export const dataFileRemedy =
+  'Use a database such as SQLite, or update the app with limpet restart instead of deploy, and start with --nodes 1';
+
+const limiter = orOneNode(
+  'each node counts alone, so a client gets the limit once at each, and that many more attempts to guess a password',
+  'Give it a Redis or database store',
 );
-const cache = several(
-  'each node has its own cache, and misses what another deletes. Use short lifetimes or limpet/broadcast',
+const cache = orOneNode(
+  'each node has its own cache, and misses what another deletes, so users get old data, such as a page or a permission that you have withdrawn',
+  'Clear it at all nodes with limpet/broadcast',
 );
-const scheduler = several(
-  'each node runs the jobs, unless they check that NODE_APP_INSTANCE is 0, or on several machines claimJob()',
+const scheduler = orOneNode(
+  'each node runs the jobs, so a mail or a payment goes out once from each',
+  'Run them only if NODE_APP_INSTANCE is 0 (on several machines, with claimJob())',
 );
 const dataFile = always(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
 const ofUsers = (finding: MemoryFinding): MemoryFinding => ({ ...finding, isUserData: true });
-const records = ofUsers(several('each node has its own records. Use a database, or --nodes 1'));
+const records = ofUsers(
+  orOneNode('each node has its own records, so users miss what was saved at another', 'Use a database'),
+);
 const sessions = ofUsers(
   always(
-    "its sessions and sign-outs exist at one node only, and end with it. Use a database store, or Limpet's sessions",
+    "its sessions and sign-outs exist at one node only, so users are signed out when that worker ends, and the other nodes miss a sign-out. Use a database store or Limpet's sessions. Against the second harm alone, start with --nodes 1",
   ),
 );
 const messages = (remedy: string): MemoryFinding =>
-  several(`messages reach only the clients of the same node. Use ${remedy}, or --nodes 1`);
+  orOneNode('messages reach only the clients of the same node, so users miss what others send', `Use ${remedy}`);
 const schema = (remedy: string): MemoryFinding =>
-  several(
-    `each node caches the schema and permissions, and misses changes made at another. Use ${remedy}, or --nodes 1`,
+  orOneNode(
+    'each node caches the schema and permissions, and misses changes made at another, so it may drop new fields or grant access that you have revoked',
+    `Use ${remedy}`,
   );
 
 const revocations = (what: string, remedy: string): MemoryFinding =>
@@ -117,7 +128,9 @@ export const knownPackages: ReadonlyMap<string, KnownPackage> = new Map(
       ),
     },
     '@node-red/runtime': {
-      finding: several('each node runs all flows, and a deploy of flows reaches one. Use --nodes 1'),
+      finding: several(
+        'each node runs all flows, so each action happens once at each, and a deploy of flows reaches only one node. Use --nodes 1',
+      ),
     },
   }),
 );

@@ -53,6 +53,8 @@ export interface AppListenerOptions {
   readonly configured?: (settings: ServerSettings) => void;
   /** Called when the app has closed that server, and has opened no other. */
   readonly closed?: () => void;
+  /** Called when another server takes the place of a closed one that had served. */
+  readonly replaced?: () => void;
   /** Logs a line about one of the app's ports. */
   readonly report: (text: string) => void;
   /** Opens the app's other ports at the requested addresses. Without it they are open only on free loopback ports. */
@@ -80,6 +82,8 @@ export class AppListener {
   #app: ServerCandidate | null = null;
   /** A balancer has connected to one of the app's servers. */
   #hasServed = false;
+  /** The site that the app has closed after it had served. */
+  #closed: Server | null = null;
 
   constructor(options: AppListenerOptions) {
     this.#options = options;
@@ -111,17 +115,13 @@ export class AppListener {
     } else this.#stand(server, asked);
   }
 
-  /** Opens a socket whose connections reach the site without admission, because the worker is no member yet. */
-  async openForReadyCheck(): Promise<{ readonly path: string; readonly server: Server }> {
-    const path = this.#options.appSocket.makePrivate();
-    const server = await openServer({ path }, (socket) => {
-      if (this.#app === null) return void socket.destroy();
-      this.#direct.add(socket);
-      Reflect.set(socket, readyCheckMark, true);
-      presentPeer(socket, this.#app.asked.port);
-      this.#app.server.emit('connection', socket);
-    });
-    return { path, server };
+  /** Passes a connection to the site without admission, because the worker is no member yet. */
+  acceptBeforeReady(socket: Socket): void {
+    if (this.#app === null) return void socket.destroy();
+    this.#direct.add(socket);
+    Reflect.set(socket, readyCheckMark, true);
+    presentPeer(socket, this.#app.asked.port);
+    this.#app.server.emit('connection', socket);
   }
 
   /**
@@ -134,6 +134,7 @@ export class AppListener {
     // The port is free from now on, as in Node.
     for (const candidate of [this.#app, ...this.#candidates]) if (candidate?.server === server) this.#leave(candidate);
     if (!isApp) return;
+    if (this.#hasServed) this.#closed = server;
     const check = (): void => {
       if (this.#app === null && this.#candidates.size === 0 && !server.listening) this.#options.closed?.();
     };
@@ -259,6 +260,8 @@ export class AppListener {
     const { appSocket, chosen } = this.#options;
     const before = this.#app;
     this.#app = candidate;
+    if (this.#closed !== null && this.#closed !== candidate.server) this.#options.replaced?.();
+    this.#closed = null;
     this.#candidates.delete(candidate);
     divertSettings(
       candidate.server,

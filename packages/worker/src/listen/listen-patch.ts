@@ -7,10 +7,13 @@ import { keepFraming } from '../http/app-server.ts';
 import { adaptExpress, adaptFastify, adaptKoa } from '../http/proxy-trust.ts';
 import { AppListener, type AppListenerOptions } from './app-listener.ts';
 import { nativeListen } from './app-socket.ts';
+import type { EarlySocket } from './early-socket.ts';
 import { readListenArguments } from './listen-arguments.ts';
 import { connectOwnPort, type PublicAddress } from './own-port.ts';
 
 export interface ListenPatchOptions extends AppListenerOptions, PublicAddress {
+  /** Null if the app is ready as soon as it listens. */
+  readonly earlySocket: EarlySocket | null;
   /** Called with the error for an unsupported call, before it is thrown to the app. */
   readonly refused: (error: LimpetError) => void;
 }
@@ -18,7 +21,7 @@ export interface ListenPatchOptions extends AppListenerOptions, PublicAddress {
 /** Takes over every `listen` of a TCP port in this process, and refuses what cannot work behind the balancer. */
 export function patchListen(
   options: ListenPatchOptions,
-): Pick<AppListener, 'openForReadyCheck' | 'renew' | 'askedPort'> {
+): Pick<AppListener, 'acceptBeforeReady' | 'renew' | 'askedPort'> {
   const listener = new AppListener(options);
   const refuse = (error: LimpetError): never => {
     options.refused(error);
@@ -39,7 +42,7 @@ export function patchListen(
     listener.closing(this);
     return nativeClose.apply(this, args);
   };
-  connectOwnPort(options, () => listener.askedPort);
+  connectOwnPort(options, () => listener.askedPort, options.earlySocket);
   keepFraming();
   meetExpress();
   adaptFastify();

@@ -1,5 +1,6 @@
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { EarlySocket } from './early-socket.ts';
 
 export interface PublicAddress {
   readonly port: number | null;
@@ -9,7 +10,7 @@ export interface PublicAddress {
   readonly report: (text: string) => void;
 }
 
-/** A balancer listens soon after the first worker is ready. With `--wait-ready` that may be never, if the app waits for this call. */
+/** A balancer listens soon after the first worker is ready. */
 const openingMs = 10_000;
 const probeEveryMs = 20;
 const thisMachine = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1?)$/;
@@ -17,11 +18,13 @@ const thisMachine = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1?)$/;
 /**
  * Lets the app call the port on which it believes to listen, as for a self-test or a warm-up. The public port opens only after the first
  * worker is ready, and the app may have asked for another one. So such a connection waits, and then goes to the balancer.
+ * An app that listens before it is ready may need the response to get ready, so until then its connections go to `earlySocket`.
  * `askedPort`: the port of the app's server, or null while it has none.
  */
 export function connectOwnPort(
   { port, publicHost, hasTls, report }: PublicAddress,
   askedPort: () => number | null,
+  earlySocket: EarlySocket | null,
 ): void {
   if (port === null) return;
   const { connect } = Socket.prototype;
@@ -54,15 +57,19 @@ export function connectOwnPort(
       (Number(options?.port) === port || (Number(options?.port) === asked && !hasTls)) &&
       (options.host === host || thisMachine.test(options.host || 'localhost'));
     if (!isOwn) return Reflect.apply(connect, this, args);
-    const redirected = [{ ...options, port, host }, rest.find((one) => typeof one === 'function')];
-    if (isOpen) return Reflect.apply(connect, this, redirected);
+    const onConnect = rest.find((one) => typeof one === 'function');
+    const balancer = { ...options, port, host };
+    // The app's own server has no certificate.
+    const isEarly = earlySocket?.isClosed === false && !('encrypted' in this);
+    if (isOpen && !isEarly) return Reflect.apply(connect, this, [balancer, onConnect]);
     // Writes and reads then wait for `connect`.
     Object.assign(this, { connecting: true });
-    opening ??= awaitOpen();
-    void opening.then(() => {
+    if (!isEarly) opening ??= awaitOpen();
+    const target = isEarly ? earlySocket.path.then((path) => ({ ...options, path })) : opening?.then(() => balancer);
+    void target?.then((where) => {
       Object.assign(this, { connecting: false });
       try {
-        if (!this.destroyed) Reflect.apply(connect, this, redirected);
+        if (!this.destroyed) Reflect.apply(connect, this, [where, onConnect]);
       } catch (error) {
         this.destroy(error as Error);
       }

@@ -1,0 +1,66 @@
+import { failsToStart, type WorkerProcess } from '../processes/slot.ts';
+import { versionAt } from '../settings/desired-state.ts';
+import { type ClusterContext, isEnding } from './context.ts';
+import { reportOperation } from './view-change.ts';
+
+// What an app does once, at its start, only a restart can make it do again. Limpet cannot see whether the app needs that, so it says so.
+
+/** The restarts that the app may need, each with its cause and its command. */
+export const findRestartAdvice = (cluster: ClusterContext): readonly string[] =>
+  [adviseOnInstanceZero(cluster), adviseOnFormerServers(cluster)].filter((line) => line !== null);
+
+/** Logs the advice on `NODE_APP_INSTANCE` when it changes. */
+export function reportInstanceZero(cluster: ClusterContext): void {
+  const advice = adviseOnInstanceZero(cluster);
+  if (advice !== null && advice !== cluster.instanceAdvice) reportOperation(cluster, null, 'version', advice);
+  cluster.instanceAdvice = advice;
+}
+
+/** Null if exactly one worker has started with 0, and while an operation or a start is about to change that. */
+function adviseOnInstanceZero(cluster: ClusterContext): string | null {
+  const { workers, desired } = cluster;
+  const { rollout, restarts } = desired.now;
+  const holder = workers.findSlot(workers.instanceOrder[0] ?? '');
+  if (holder === undefined || rollout !== null || restarts.length > 0 || isEnding(cluster)) return null;
+  const isFailing = failsToStart(holder);
+  const running = workers.all.filter(({ slot, readyAt }) => readyAt !== null && desired.wants(slot.id));
+  // A worker of an earlier release does not report its number.
+  if (running.length === 0 || running.some(({ startInstance }) => startInstance === null)) return null;
+  if (!isFailing && !running.some(({ slot }) => slot === holder)) return null;
+  const zeros = running.filter(({ startInstance }) => startInstance === 0);
+  const surplus = zeros.filter(({ slot }) => slot !== holder);
+  const job = 'a job that the app starts only in that case';
+  if (zeros.length === 0) {
+    const remedy = isFailing
+      ? `It runs again when ${holder.id} starts`
+      : `To start it, run limpet restart ${holder.id}`;
+    return `no running worker has started with NODE_APP_INSTANCE 0, so ${job} does not run. ${remedy}`;
+  }
+  if (zeros.length === 1) return null;
+  const commands = surplus.slice(zeros.length === surplus.length ? 1 : 0).map(({ slot: { id } }) => {
+    const { name, kept } = versionAt(desired.now, id);
+    return kept === undefined ? `limpet restart ${id}` : `limpet canary recall ${name}`;
+  });
+  return `the workers of ${namesOf(zeros)} have each started with NODE_APP_INSTANCE 0, so ${job} runs in each of them. To leave one, run ${[...new Set(commands)].join(' and ')}`;
+}
+
+/** Call when the app has closed its server in this worker, or has replaced it with another. */
+export function markFormerServers(cluster: ClusterContext, worker: WorkerProcess): void {
+  if (worker.server === 'replaced') return;
+  worker.server = 'replaced';
+  const others = cluster.workers.all.filter(
+    (other) =>
+      other.slot.version.name === worker.slot.version.name && other.readyAt !== null && other.server === 'first',
+  );
+  for (const other of others) other.server = 'former';
+  const advice = adviseOnFormerServers(cluster);
+  if (others.length > 0 && advice !== null) cluster.warn(advice);
+}
+
+function adviseOnFormerServers({ workers }: ClusterContext): string | null {
+  const former = workers.all.filter(({ server, leaving }) => server === 'former' && !leaving);
+  if (former.length === 0) return null;
+  return `the app has closed or replaced its server in one node, but not in ${namesOf(former)}. If it has finished its setup, users still get the setup page there, and could send it again. In that case, run limpet restart --rolling now`;
+}
+
+const namesOf = (workers: readonly WorkerProcess[]): string => workers.map(({ slot }) => slot.id).join(', ');
