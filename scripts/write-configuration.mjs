@@ -143,8 +143,8 @@ If \`limpet start\` would refuse your settings, \`limpet check\` lists the probl
 
 \`\`\`text
 limpet: these arguments or settings cannot be used:
-  - LIMPET_PORT (environment) is 70000: a whole number from 0 to 65535
-  - "copies" in /srv/shop/limpet.config.yaml:1 is 4: a whole number from 1 to 3
+  - LIMPET_PORT (environment) is 70000: expected a whole number from 0 to 65535
+  - "copies" in /srv/shop/limpet.config.yaml:1 is 4: expected a whole number from 1 to 3
   - "pools.shop.upstream.n1.wieght" in /srv/shop/limpet.config.yaml:7 is not a known key: did you mean weight? [LIMPET_OPTIONS]
 \`\`\`
 

@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -41,6 +41,32 @@ test('finds the cluster from a subfolder, and lists the nodes when kill names no
   });
 });
 
+test('says when npm has taken a flag for itself', async () => {
+  const env = { npm_lifecycle_event: 'kill', npm_config_for: 'true' };
+  expect(await runLimpet(['kill', 'n2', '20s'], { folder: cluster.folder, env })).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('`npm run kill -- --for …`'),
+  });
+});
+
+test('says how it has read each time without a unit', async () => {
+  const flags = [
+    '--kill-timeout',
+    '20',
+    '--upstream',
+    'http://127.0.0.1:1',
+    '--health-check',
+    '/up;every=500',
+    '--idle',
+    '1h',
+  ];
+  const { code, stderr } = await limpet('check', ...flags);
+  expect([code, stderr.match(/^.* is \d+(?=, which has no unit)/gm)?.sort()]).toEqual([
+    0,
+    ['--health-check every is 500', '--kill-timeout is 20'],
+  ]);
+});
+
 test('says that a process has printed nothing yet', async () => {
   expect(await limpet('logs', 'b1')).toMatchObject({ code: 0, stdout: '', stderr: 'there is no output of b1 yet\n' });
 });
@@ -62,7 +88,11 @@ test('keeps a killed node down until its time is over or limpet restart starts i
   expect((await limpet('status')).stdout).toContain('limpet kill keeps it down for 1h');
   expect((await limpet('restart', 'n2')).code).toBe(0);
   await cluster.settled();
-  expect((await limpet('kill', 'n2', '--for', '1s')).code).toBe(0);
+  expect(JSON.parse((await limpet('status', '--json')).stdout).lastDeaths.at(-1).backAfterMs).toBeGreaterThan(0);
+  expect(await limpet('kill', 'n2', '--for', '20')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('--for is 20, which has no unit and is read as 20 milliseconds'),
+  });
   await cluster.settled();
   expect(await limpet('kill', 'n2', '--for', 'long')).toMatchObject({
     code: 2,
@@ -75,7 +105,11 @@ test("the demo's button kills the visitor's node, and the next page comes from t
   const [, node] = /Kill <span data-node>(n\d)/.exec((await user.get('/overview')).body) ?? [];
   // A visitor who comes through another proxy has that proxy's host name.
   const headers = { host: 'shop.example' };
-  expect((await user.get('/overview', { headers })).body).not.toContain('action="/kill"');
+  expect((await user.get('/overview', { headers })).body).not.toMatch(/action="\/kill"|the dashboard/);
+  const [url, token = ''] = (await limpet('dashboard')).stdout.trim().split('/#token=');
+  expect(token).toBe(readFileSync(join(cluster.folder, '.limpet', 'admin-token'), 'utf8').trim());
+  expect((await user.get('/overview')).body).toContain(`<a href="${url}"`);
+  expect((await user.get('/overview')).body).not.toContain(token);
   expect((await user.post('/kill', '', { headers })).status).toBe(404);
 
   const waited = await user.get((await user.post('/kill')).headers.location ?? '');
@@ -85,7 +119,7 @@ test("the demo's button kills the visitor's node, and the next page comes from t
     new RegExp(`${node} died .* Its buddy n\\d serves you now\\. Your session is whole`),
   );
   user.cookies.set('demo-pages', '9');
-  expect((await user.get('/overview')).body).toContain('Your session has lost changes');
+  expect((await user.get('/overview')).body).toMatch(/class="banner warning".*Your session has lost changes/);
 });
 
 test('the demo has no such button when other machines can connect', async () => {

@@ -368,9 +368,10 @@ export class Balancer {
     this.#end(1);
   }
 
-  async #probe(message: Extract<FromSupervisor, { kind: 'probe' }>): Promise<void> {
-    const ok = await probe(this.#context, message.node).catch(() => false);
-    this.#report({ kind: 'probed', sequence: message.sequence, ok });
+  async #probe({ node, cookie, sequence }: Extract<FromSupervisor, { kind: 'probe' }>): Promise<void> {
+    const pins = cookie === undefined ? [] : this.#context.pools.findPins(cookie, this.#cluster.table);
+    const ok = node !== undefined && (await probe(this.#context, node).catch(() => false));
+    this.#report({ kind: 'probed', sequence, ok, ...(pins.length > 0 && { pins }) });
   }
 
   #reportReset(upstream: NodeConnections): void {

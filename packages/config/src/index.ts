@@ -5,7 +5,7 @@ export { readErrorPages } from './options/error-pages.ts';
 export * from './options/options.ts';
 export * from './options/resolve-options.ts';
 export { decodeText, readEnvFile, readEnvFiles } from './options/text-files.ts';
-export { fieldOf, formatValue } from './parsing/fields.ts';
+export { explainBareTime, fieldOf, formatValue } from './parsing/fields.ts';
 export { duration, whole } from './parsing/option-readers.ts';
 export { formatDuration, formatSize } from './parsing/quantities.ts';
 export type { NestedValue, OptionReader, TakesEffect } from './parsing/reader.ts';

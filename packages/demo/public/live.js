@@ -13,14 +13,14 @@ function show(fact, text, strong, more = '') {
   chip.replaceChildren(text, bold, more);
 }
 
-const sizeOf = (bytes) => (bytes < 1024 ? `, ${bytes} B` : `, ${(bytes / 1024).toFixed(1)} KB`);
+const sizeOf = (bytes) => (bytes < 1024 ? `, ${bytes} B` : `, ${(bytes / 1024).toFixed(1)} KiB`);
 
 // A screen reader announces every change of the banner, so the elapsed seconds are updated only rarely.
 const wordsOf = (text) => text.replace(/\d+ (s|min) ago/, '');
 const secondsEveryMs = 15_000;
 let saidAt = 0;
 
-function say(text) {
+function say(text, isWarning = true) {
   const shown = text ?? '';
   const isNews = wordsOf(shown) !== wordsOf(banner.textContent);
   if (isNews || shown === '' || performance.now() - saidAt > secondsEveryMs) {
@@ -28,6 +28,7 @@ function say(text) {
     saidAt = performance.now();
   }
   banner.hidden = shown === '';
+  banner.classList.toggle('warning', isWarning);
 }
 
 async function look() {
@@ -50,7 +51,7 @@ async function look() {
     me.version === null ? null : String(me.version),
     me.bytes === null ? '' : sizeOf(me.bytes),
   );
-  say(me.moved);
+  say(me.moved, me.hasLostChanges);
   return true;
 }
 

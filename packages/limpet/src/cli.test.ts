@@ -139,7 +139,9 @@ test('suggests a name for a misspelt command or option, and exits 2', () => {
   expect(command.stderr).toBe('limpet: unknown command statsu: did you mean status? [LIMPET_USAGE]\n');
   const option = limpet('start', 'app.mjs', '--prot', '80', '--nodes', '0');
   expect(option.status).toBe(2);
-  expect(option.stderr).toContain('  - unknown option --prot: did you mean --port?\n  - --nodes is 0: a whole number');
+  expect(option.stderr).toContain(
+    '  - unknown option --prot: did you mean --port?\n  - --nodes is 0: expected a whole number',
+  );
 });
 
 test('names missing, surplus and invalid arguments, and exits 2', () => {

@@ -23,7 +23,7 @@ import { service } from './commands/service.ts';
 import { session, sessions, why } from './commands/sessions.ts';
 import { kill, pause, resume } from './commands/signals.ts';
 import { start } from './commands/start.ts';
-import { status } from './commands/status.ts';
+import { dashboard, status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
 import { count } from './output/units.ts';
@@ -35,7 +35,7 @@ import { formatError, openScreen, printableLines, type Screen } from './terminal
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, check, service],
   'Deploy a version': [deploy, rollback, canary],
-  'See what happens': [status, top, logs, sessions, session, why, curl],
+  'See what happens': [status, top, dashboard, logs, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],
   'Try failures': [kill, pause, resume, drill, compare],
   'Set up your shell': [completionOf(() => commands)],
@@ -92,6 +92,11 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
     return 0;
   }
   assertPlatform(process.platform);
+  const taken = findFlagsTakenByNpm(call, process.env);
+  if (taken.length > 0)
+    screen.err(
+      `npm has taken ${taken.join(' and ')} for itself: put -- before the arguments, as in \`npm run ${name} -- ${taken[0]} …\``,
+    );
   const invocation = { ...call, environment: process.env, folder: process.cwd(), screen };
   const isForCluster =
     call.command.options === clientOptions ||
@@ -126,6 +131,16 @@ async function refuseWithNodes({ name, wordName }: Command, call: Invocation): P
 /** A command as the user has to type it: through npm's script of that name if this one came through it. */
 const formatOwnCommand = (environment: Invocation['environment'], name: string, words: readonly string[]): string =>
   [environment.npm_lifecycle_event === name ? `npm run ${name} --` : `limpet ${name}`, ...words].join(' ');
+
+/** Without `--`, `npm run` passes no flag on to its script, and only names it in a variable. */
+export function findFlagsTakenByNpm(
+  { command, flags }: Pick<ReturnType<typeof readCommandLine>, 'command' | 'flags'>,
+  environment: Invocation['environment'],
+): readonly string[] {
+  if (environment.npm_lifecycle_event !== command.name) return [];
+  const isTaken = (flag: string): boolean => `npm_config_${flag.slice(2).replaceAll('-', '_')}` in environment;
+  return [...knownFlags(command).keys()].filter((flag) => flag.startsWith('--') && !flags.has(flag) && isTaken(flag));
+}
 
 /** Parses `argv` and collects its problems, but does not validate option values. Throws LIMPET_USAGE for an unknown command. */
 export function readCommandLine([name = 'help', ...others]: readonly string[]): Pick<

@@ -10,7 +10,7 @@ export { signedUrl } from './cluster/admin/token.ts';
 export type { Query, QueryBody, QueryResult } from './cluster/queries.ts';
 export type { HeaviestResult, ShownSession } from './cluster/session-finder.ts';
 export type { NodeStatus, Snapshot, Status, VersionStatus } from './cluster/status.ts';
-export type { WhyResult } from './cluster/why.ts';
+export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
 export { stableUptimeMs } from './processes/back-off.ts';
 export * from './rules/takeover.ts';

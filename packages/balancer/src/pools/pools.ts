@@ -1,6 +1,7 @@
 import type { PoolPlan } from '@limpet/config';
 import {
   type AffinityRequest,
+  type CookiePin,
   type NodeStickiness,
   type Pin,
   PinTable,
@@ -8,6 +9,7 @@ import {
   type UpstreamReport,
   type UpstreamState,
 } from '@limpet/core';
+import { nodeCandidates } from '../affinity/node-pool.ts';
 import { type AffinitySettings, freshKeys, pinByLink } from '../affinity/pool-pins.ts';
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { reportPauseMs } from '../limits/limits.ts';
@@ -17,6 +19,7 @@ import { choosePool } from '../rules/route.ts';
 import { choiceInputsNow } from '../state/affinity-request.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import { AffinityMissLog } from './affinity-miss-log.ts';
+import { findPin } from './find-pins.ts';
 import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
 import { ServedPool } from './served-pool.ts';
@@ -119,6 +122,22 @@ export class Pools {
     if (pool === undefined || choosePool(this.served, { host, path }) !== pool) return null;
     const cookies = pinByLink(pool.pins, place, pool.upstreams, affinityRequest, choiceInputsNow());
     return cookies && { cookies, path };
+  }
+
+  /** Where a cookie leads, among the nodes and in each pool. */
+  findPins(cookie: string, table: RoutingTable | null): readonly CookiePin[] {
+    const inPools = this.served.flatMap(({ pins, upstreams }) => findPin(cookie, pins, upstreams));
+    const pins = table && this.nodes.pinsFor(table);
+    if (table === null || pins === null) return inPools;
+    const names = pins.plan.upstreams.map(({ name }) => name);
+    return [
+      ...findPin(
+        cookie,
+        pins,
+        nodeCandidates(table, names, null, () => 0),
+      ),
+      ...inPools,
+    ];
   }
 
   /** The Set-Cookie lines that undo a user's pin links. */

@@ -130,7 +130,9 @@ export class NodeRouter implements Router {
     // A stream may never end, so it has succeeded when its worker has survived for a while.
     if (this.#trial !== null && head.isFinal) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
     if (!head.isFinal || this.#affinityRequest === null) return;
-    const { member } = this.#upstream;
+    const { member, responses } = this.#upstream;
+    if (head.verdict === undefined) responses.requests += 1;
+    if (head.verdict === undefined && head.status >= 500) responses.errors += 1;
     const { settings, assignment, session } = this.#request;
     const { versions } = settings;
     // First, because a response that is private anyway need not go without Limpet's cookies.

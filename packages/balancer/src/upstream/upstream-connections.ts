@@ -137,6 +137,8 @@ const workerOrigin = new URL('http://worker');
 /** The connections to one incarnation of a node. Never shared with the next incarnation of the same name. */
 export class NodeConnections extends UpstreamConnections {
   readonly member: Member;
+  /** The app's responses to users. */
+  readonly responses = { requests: 0, errors: 0 };
   readonly address: string;
   isLeaving = false;
   /** `inFlight` when the death became known. It shows whether a request ran there alone. */
@@ -237,8 +239,12 @@ export class NodeConnectionTable {
   /** The current requests and tunnels of each node. */
   get loads(): ReadonlyMap<string, InFlightLoad> {
     const loads = new Map<string, InFlightLoad>();
-    for (const { member, inFlight, tunnels } of this.#byAddress.values())
-      loads.set(member.id, { inFlight: inFlight - tunnels, tunnels });
+    for (const { member, inFlight, tunnels, responses } of this.#byAddress.values())
+      loads.set(member.id, {
+        inFlight: inFlight - tunnels,
+        tunnels,
+        worker: { incarnation: member.incarnation, ...responses },
+      });
     return loads;
   }
 

@@ -33,6 +33,8 @@ export interface ResolvedOptions {
   /** All values, including nested ones, with their origins. */
   readonly parts: readonly NestedValue[];
   readonly problems: readonly string[];
+  /** How values were read that the user may have meant otherwise. */
+  readonly notes: readonly string[];
   /** The flag, variable or file position that set the option, or null. */
   placeOf(name: OptionName): string | null;
 }
@@ -56,6 +58,7 @@ export function resolveOptions(given: OptionSources, wanted: readonly OptionName
   const settings: Record<string, unknown> = {};
   const origins: Record<string, OptionOrigin> = {};
   const parts: NestedValue[] = [];
+  const notes: string[] = [];
   const chosen = wanted.includes('preset') ? choosePresets(sources) : [];
   for (const name of optionNames) {
     const written = wanted.includes(name) ? (find(name, sources) ?? findPreset(name, chosen, sources.folder)) : null;
@@ -64,7 +67,10 @@ export function resolveOptions(given: OptionSources, wanted: readonly OptionName
     const { value: text, folder, origin } = written ?? unset;
     const value = text === null ? null : reader.read(text, folder);
     if (value === undefined && written !== null) problems.push(...problemsOf(written, reader));
-    parts.push(...under(name, partsOf(reader, text, folder, value, origin)));
+    const own = partsOf(reader, text, folder, value, origin);
+    parts.push(...under(name, own));
+    for (const { path, note } of own)
+      if (note !== undefined && written !== null) notes.push(written.place(path) + note);
     settings[name] = value === undefined && byDefault !== null ? reader.read(byDefault, folder) : (value ?? null);
     origins[name] = origin;
   }
@@ -77,6 +83,7 @@ export function resolveOptions(given: OptionSources, wanted: readonly OptionName
     origins: origins as ResolvedOptions['origins'],
     parts: parts.map(asFitted(whole)),
     problems,
+    notes,
     placeOf: (name) => find(name, sources)?.place([]) ?? null,
   };
 }

@@ -51,7 +51,7 @@ export function readFields<Table extends FieldTable>(
     const { given, origin } = choose(name, own.values.get(name), fallbacks, byDefault);
     if (given === null) {
       values[name] = null;
-      if (isRequired) problems.push({ path: [name], says: ` is missing: ${reader.allowed}` });
+      if (isRequired) problems.push({ path: [name], says: ` is missing: expected ${reader.allowed}` });
       continue;
     }
     const value = reader.read(given, folder);
@@ -80,9 +80,21 @@ export function partsOf(
   origin: string | null,
 ): readonly NestedValue[] {
   const inside = reader.inspect?.(written, folder).parts ?? [];
+  const note = explainBareTime(reader, written, value);
   return inside.length === 0
-    ? [{ path: [], text: formatValue(reader, value), origin }]
+    ? [{ path: [], text: formatValue(reader, value), origin, ...(note !== null && { note }) }]
     : inside.map((part) => ({ ...part, origin: part.origin ?? origin }));
+}
+
+/** Many programs count seconds where a time has no unit, so Limpet says that it has not. Null for any other value. */
+export function explainBareTime(
+  { placeholder }: OptionReader<unknown>,
+  written: unknown,
+  value: unknown,
+): string | null {
+  const text = String(written).trim();
+  if (placeholder !== '<time>' || !value || !/^[\d.]+$/.test(text)) return null;
+  return ` is ${text}, which has no unit and is read as ${text} milliseconds: write ${formatDuration(Number(value))} for that, or ${text}s for seconds`;
 }
 
 /** A value as one would write it; `-` where there is none. */
@@ -104,7 +116,7 @@ export function findProblems(reader: OptionReader<unknown>, written: unknown, fo
   if (inside.length > 0) return inside;
   const explained = reader.explain?.(written) ?? [];
   if (explained.length > 0) return explained.map((why) => ({ path: [], says: `: ${why}` }));
-  return [{ path: [], says: ` is ${show(written)}: ${reader.allowed}` }];
+  return [{ path: [], says: ` is ${show(written)}: expected ${reader.allowed}` }];
 }
 
 /** Maximum characters of an invalid value in an error message. */
@@ -173,7 +185,7 @@ export function shape<Table extends FieldTable, P>({
     schema: schemaOf(fields),
     read(written, folder) {
       const given = isRecord(written) ? written : main === null ? undefined : expandLine(written, main, fields);
-      if (given === undefined) return refusal(` is ${show(written)}: ${allowed}`);
+      if (given === undefined) return refusal(` is ${show(written)}: expected ${allowed}`);
       const { value, ...inside } = readFields(fields, given, folder);
       if (value === undefined) return { value, ...inside };
       const why = judge?.(value) ?? null;

@@ -90,7 +90,7 @@ export interface NestedResult {
 export interface Problem {
   /** Key path within the value; empty for the value itself. */
   readonly path: readonly string[];
-  /** Appended to the option's location: ` is 5: a whole number from 1 to 3`. */
+  /** Appended to the option's location: ` is 5: expected a whole number from 1 to 3`. */
   readonly says: string;
 }
 
@@ -101,4 +101,6 @@ export interface NestedValue {
   readonly text: string;
   /** `default` or `preset tomcat`, or null if it was set explicitly. */
   readonly origin: string | null;
+  /** How a time without a unit was read, to be appended to the option's location. */
+  readonly note?: string;
 }

@@ -116,22 +116,24 @@ test('reports every mistake in pools with its path and a remedy', () => {
   const file = 'in /a/limpet.config.yaml';
   expect(problems).toEqual([
     `"pools.shop.upstreams" ${file} is not a known key: did you mean upstream?`,
-    `"pools.shop.paths" ${file} is ["shop"]: paths such as /shop, without a query`,
-    `"pools.shop.preset" ${file} is tomcats: tomcat or jetty or django or php or aspnet or express`,
+    `"pools.shop.paths" ${file} is ["shop"]: expected paths such as /shop, without a query`,
+    `"pools.shop.preset" ${file} is tomcats: expected tomcat or jetty or django or php or aspnet or express`,
     `"pools.shop.upstream.n1.wait" ${file} is not a known key: url, weight, backup, requests, version`,
     `"pools.shop.stickiness" ${file} has lern: did you mean learn?`,
     `"pools.shop.stickiness" ${file} has insert;sliding: sliding needs a value: sliding=…`,
     `"pools.shop.stickiness" ${file} has {"learn":1}: it needs a "kind", as in { kind: learn, cookie: PHPSESSID }; one of route, learn, insert, hash, ip`,
     `"pools.shop.stickiness.learn" ${file}: learn needs the name of a cookie or a header, as in "learn;cookie=PHPSESSID"`,
     `"pools.shop.stickiness.hash" ${file}: hash needs the name of the cookie, as in "hash;of=cookie;name=user"`,
-    `"pools.shop.stickiness.ip.bits4" ${file} is 33: a whole number from 8 to 32`,
-    `"pools.shop.healthCheck.path" ${file} is health: a path such as /health, with a query if need be`,
+    `"pools.shop.stickiness.ip.bits4" ${file} is 33: expected a whole number from 8 to 32`,
+    `"pools.shop.healthCheck.path" ${file} is health: expected a path such as /health, with a query if need be`,
     `"pools.a b" ${file} is no name for a pool: letters, digits, _ and -`,
-    `"pools.blog" ${file} is http://a: an object`,
-    expect.stringMatching(/^"pools\.empty\.upstream" in \/a\/limpet\.config\.yaml is missing: an upstream such as/),
+    `"pools.blog" ${file} is http://a: expected an object`,
+    expect.stringMatching(
+      /^"pools\.empty\.upstream" in \/a\/limpet\.config\.yaml is missing: expected an upstream such as/,
+    ),
   ]);
   expect(resolve({}, { '--pools': '{' }).problems).toEqual([
-    expect.stringMatching(/^--pools is \{: pools by name, such/),
+    expect.stringMatching(/^--pools is \{: expected pools by name, such/),
   ]);
 });
 

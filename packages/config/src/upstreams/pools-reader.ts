@@ -72,9 +72,9 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
     if (typeof written === 'string') named = parseJson(written).value;
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    return refusal(` is ${show(written)}: ${allowed}; ${why}`);
+    return refusal(` is ${show(written)}: expected ${allowed}; ${why}`);
   }
-  if (!isRecord(named)) return refusal(` is ${show(written)}: ${allowed}`);
+  if (!isRecord(named)) return refusal(` is ${show(written)}: expected ${allowed}`);
   const pools: PoolConfig[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];
@@ -82,7 +82,7 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
     if (!namePattern.test(name) || !isRecord(value)) {
       const says = isRecord(value)
         ? ' is no name for a pool: letters, digits, _ and -'
-        : ` is ${show(value)}: an object`;
+        : ` is ${show(value)}: expected an object`;
       problems.push({ path: [name], says });
       continue;
     }

@@ -53,18 +53,18 @@ test('reports every mistake with the upstream and the key', () => {
   const url =
     'http:// or https:// with a host, a port if it is not the usual one, and no path (see upstreamPath); or unix:/run/app.sock';
   expect(problems).toEqual([
-    `--upstream n1 url is http://a/shop: ${url}`,
-    `--upstream n2 url is ftp://a: ${url}`,
+    `--upstream n1 url is http://a/shop: expected ${url}`,
+    `--upstream n2 url is ftp://a: expected ${url}`,
     '--upstream n3 wieght is not a known key: did you mean weight?',
-    '--upstream n4 weight is 300: a whole number from 0 to 256',
+    '--upstream n4 weight is 300: expected a whole number from 0 to 256',
     '--upstream n5 is there twice: each upstream needs its own name',
     '--upstream: http://d is not an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"',
     '--upstream n6 url: it has a user name or password, which is not used here',
-    `--upstream n7 url is http://a:0: ${url}`,
+    `--upstream n7 url is http://a:0: expected ${url}`,
   ]);
   const file = resolve([], { upstream: { n1: { weight: 2 }, n2: { url: 7 } } }).problems;
   expect(file).toEqual([
-    `"upstream.n1.url" in /a/limpet.config.json is missing: ${url}`,
-    `"upstream.n2.url" in /a/limpet.config.json is 7: ${url}`,
+    `"upstream.n1.url" in /a/limpet.config.json is missing: expected ${url}`,
+    `"upstream.n2.url" in /a/limpet.config.json is 7: expected ${url}`,
   ]);
 });

@@ -34,10 +34,12 @@ test('reports every mistake in versions with its path', () => {
   const shares = { v2: 'half', 'v 3': 1, v4: 60, v5: 50 };
   expect(problemsOf({ versions: { shares, headers: 'a', cookie: 'a b' } })).toEqual([
     `"pools.shop.versions.headers" ${file} is not a known key: did you mean header?`,
-    `"pools.shop.versions.shares.v2" ${file} is half: a whole number from 0 to 100`,
+    `"pools.shop.versions.shares.v2" ${file} is half: expected a whole number from 0 to 100`,
     expect.stringMatching(/^"pools\.shop\.versions\.shares" in \/a\/limpet\.config\.yaml has v 3: percent of the new/),
     `"pools.shop.versions.shares" ${file} has 110 percent: 100 together at most`,
-    expect.stringMatching(/^"pools\.shop\.versions\.cookie" in \/a\/limpet\.config\.yaml is a b: a cookie name/),
+    expect.stringMatching(
+      /^"pools\.shop\.versions\.cookie" in \/a\/limpet\.config\.yaml is a b: expected a cookie name/,
+    ),
   ]);
   expect(problemsOf({ versions: 'v2' })[0]).toMatch(
     /^"pools\.shop\.versions\.shares" in \S+ has v2: percent of the new/,

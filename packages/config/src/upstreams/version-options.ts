@@ -20,7 +20,8 @@ function readShares(written: unknown, folder: string): FieldsResult<Shares> {
     const share = percent.read(typeof given === 'string' ? given.replace(/\s*%\s*$/, '') : given, folder);
     if (!isVersionName(name) || given === null) problems.push({ path: [], says: ` has ${show(name)}: ${allowed}` });
     else if (Object.hasOwn(shares, name)) problems.push({ path: [name], says: ' is there twice' });
-    else if (share === undefined) problems.push({ path: [name], says: ` is ${show(given)}: ${percent.allowed}` });
+    else if (share === undefined)
+      problems.push({ path: [name], says: ` is ${show(given)}: expected ${percent.allowed}` });
     else {
       shares[name] = share;
       parts.push({ path: [name], text: `${share} %`, origin: null });

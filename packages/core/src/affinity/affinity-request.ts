@@ -104,6 +104,15 @@ export type AffinityMissReason = 'down' | 'drain' | 'off' | 'full' | 'failed' | 
  */
 export type AffinitySource = Stickiness['kind'] | 'link' | 'connection';
 
+/** The node or upstream to which a cookie sends its user. */
+export interface CookiePin {
+  readonly pool: string;
+  readonly upstream: string;
+  readonly by: AffinitySource;
+  /** False: it cannot take the user now. */
+  readonly isAvailable: boolean;
+}
+
 /** Describes, for the log, a request that could not go to its pinned upstream. */
 export interface AffinityMiss {
   readonly by: AffinitySource;

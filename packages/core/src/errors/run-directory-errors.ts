@@ -12,7 +12,7 @@ export const runDirectoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the run directory {dir} cannot be used: {why}; choose another with --run-dir',
+    text: 'the run directory {dir} cannot be used: {why}; remove that cause, or choose another with --run-dir',
   },
   LIMPET_SESSION_LOG: {
     fault: 'operator',

@@ -180,8 +180,17 @@ export interface NodeCounters extends Counts<typeof requestMetrics> {
   readonly inFlight: number;
   /** WebSockets that are open. */
   readonly tunnels: number;
+  /** What the node's present worker has responded itself. `codes` also has its predecessors' responses, and a balancer's error pages. */
+  readonly worker?: WorkerResponses;
   /** Responses by status code, and by the lane that read the request. */
   readonly codes: readonly (readonly [code: number, fast: number, careful: number])[];
+}
+
+export interface WorkerResponses {
+  readonly incarnation: number;
+  readonly requests: number;
+  /** Responses with status 500 and above. */
+  readonly errors: number;
 }
 
 /** A client limit that has refused requests. */

@@ -1,3 +1,4 @@
+import type { CookiePin } from '../affinity/affinity-request.ts';
 import type { KeyName, NodeId, RequestId, SessionId } from '../base/ids.ts';
 import type { PinTarget } from '../placement/versions.ts';
 import type { Member, SessionFamily, View, ViewNumber } from '../placement/view.ts';
@@ -160,8 +161,11 @@ export type FromSupervisor =
   | { readonly kind: 'ticket-key'; readonly key: Uint8Array }
   /** To a balancer or a holder: start this program with the listening sockets as its descriptors 3 and up. */
   | { readonly kind: 'spawn'; readonly sequence: number; readonly program: SpawnSpec }
-  /** To a balancer: send a probe for a placement whose primary was `node`, report when it is served. */
-  | { readonly kind: 'probe'; readonly node: NodeId; readonly sequence: number }
+  /**
+   * To a balancer: send a probe for a placement whose primary was `node`, report when it is served. With a `cookie`, only report where that
+   * leads. This is no message of its own, because a balancer of an earlier release would end at an unknown kind.
+   */
+  | { readonly kind: 'probe'; readonly node?: NodeId; readonly cookie?: string; readonly sequence: number }
   /** To a worker, before a full stop: write last uses to the session log and pending changes to the repository; answered by `flushed`. */
   | { readonly kind: 'flush' }
   /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames. */
@@ -306,7 +310,7 @@ export type ToSupervisor =
   | { readonly kind: 'cut'; readonly requests: number }
   /** `running`: requests that did not end in time, and go on beside those of the next worker. */
   | { readonly kind: 'standing-by'; readonly sequence: number; readonly running: number }
-  | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean }
+  | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean; readonly pins?: readonly CookiePin[] }
   /** From a balancer: a user has followed a pin link, so move the user's sessions to its target. */
   | { readonly kind: 'put'; readonly family: SessionFamily; readonly to: PinTarget }
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }

@@ -7,11 +7,7 @@ export function FailoverPanel({ status, kill }: { status: Status; kill: (node: s
   const death = status.lastDeaths.at(-1);
   return (
     <section class="card story" aria-labelledby="story">
-      {death === undefined ? (
-        <Quiet status={status} kill={kill} />
-      ) : (
-        <Report death={death} hasBuddies={status.copies > 1} />
-      )}
+      {death === undefined ? <Quiet status={status} kill={kill} /> : <Report death={death} />}
     </section>
   );
 }
@@ -43,18 +39,27 @@ function describeProtection(status: Status): string {
   return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
 }
 
-function Report({ death, hasBuddies }: { death: DeathReport; hasBuddies: boolean }) {
-  const { node, sessions, took, lost, how, at } = death;
+function Report({ death }: { death: DeathReport }) {
+  const { node, sessions, took, lost, how, at, successor, downMs } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
   const steps: readonly (readonly [string, number | null])[] = [
     // Only a kill by the supervisor has a known start.
     ...(death.detectedMs === null ? [] : [['Death detected', death.detectedMs] as const]),
-    [hasBuddies ? 'Buddies promoted' : 'Other nodes informed', (death.detectedMs ?? 0) + death.publishedMs],
-    ['Users served again', death.servedAfterMs],
-    ...(hasBuddies ? [['Takeover complete', death.copiesAfterMs] as const] : []),
-    death.downMs === undefined ? [`${node} is back`, death.backAfterMs] : [`${node} is kept down for`, death.downMs],
+    ...(successor === 'next-worker'
+      ? []
+      : ([
+          [
+            successor === 'others' ? 'Other nodes informed' : 'Buddies promoted',
+            (death.detectedMs ?? 0) + death.publishedMs,
+          ],
+          ['Users served again', death.servedAfterMs],
+        ] as const)),
+    ...(successor === 'buddies' ? [['Takeover complete', death.copiesAfterMs] as const] : []),
+    downMs === undefined || death.backAfterMs !== null
+      ? [`${node} is back`, death.backAfterMs]
+      : [`${node} is kept down for`, downMs],
   ];
   return (
     <>

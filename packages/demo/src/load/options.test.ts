@@ -8,6 +8,13 @@ test('uses the defaults without options', () => {
   expect(readOptions([])).toMatchObject({ kind: 'options', options: { sessions: 200, connections: 20, duration: 10 } });
 });
 
+test('says when npm has taken an option for itself', () => {
+  expect(readOptions(['n3'], { npm_lifecycle_event: 'load', npm_config_kill: 'true' })).toEqual({
+    kind: 'wrong',
+    problems: [expect.stringContaining('npm run load -- --kill')],
+  });
+});
+
 test('reports every invalid option', () => {
   expect(readOptions(['--sessions', '0', '--duration', 'x', '--url', 'ftp://a'])).toMatchObject({
     kind: 'wrong',

@@ -51,7 +51,15 @@ export type ReadOptions =
   | { readonly kind: 'wrong'; readonly problems: readonly string[] };
 
 /** Returns the options, or all their problems at once. */
-export function readOptions(args: readonly string[]): ReadOptions {
+export function readOptions(args: readonly string[], environment = process.env): ReadOptions {
+  // Without `--`, `npm run` passes no flag on, and only names it in a variable.
+  const taken = [...Object.keys(numbers), 'kill', 'url', 'run-dir', 'json'].find(
+    (name) => environment.npm_lifecycle_event === 'load' && `npm_config_${name.replace('-', '_')}` in environment,
+  );
+  if (taken !== undefined && !args.some((word) => word.startsWith('--'))) {
+    const remedy = `put -- before the arguments, as in \`npm run load -- --${taken} …\``;
+    return { kind: 'wrong', problems: [`npm has taken --${taken} for itself: ${remedy}`] };
+  }
   let values: Record<string, string | boolean | undefined>;
   try {
     values = parse(args);

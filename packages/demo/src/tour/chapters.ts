@@ -93,10 +93,10 @@ export async function killUnderLoad(tour: Tour): Promise<void> {
   const { node } = before;
   output.say(`${crowd.sessions} others use the bank, too. ${node}, which has the customer's session, gets SIGKILL.`);
   const { done, polls, others } = await underLoad(tour, () => bank.command<KillReport>('kill', node));
-  const took = Object.entries(done.took).map(([survivor, sessions]) => `${survivor} ${sessions}`);
+  const took = Object.entries(done.took).map(([survivor, sessions]) => `${survivor} (${sessions})`);
   output.figure('the death is noticed', time(done.detectedMs));
   const promotedMs = done.detectedMs === null ? null : done.detectedMs + done.publishedMs;
-  output.figure('the buddies take over', time(promotedMs), `${done.sessions} sessions: ${took.join(', ')}`);
+  output.figure('the buddies take over', time(promotedMs), `${done.sessions} sessions moved to ${took.join(', ')}`);
   output.figure('takeover complete', time(done.copiesAfterMs));
   output.figure(`${node} is back`, time(done.backAfterMs));
   reportCustomer(tour, polls, before);

@@ -38,6 +38,9 @@ export function mayKill(req: Request): boolean {
   return admin !== undefined && admin !== null && isLoopback(req.hostname) && isLoopback(req.ip);
 }
 
+/** For a visitor who can reach the admin port. It lacks the token, because other accounts of this machine are such visitors too. */
+export const dashboardUrl = (req: Request): string | null => (mayKill(req) ? (admin?.url ?? null) : null);
+
 /** The button that kills the visitor's own node, through the admin API. */
 export function killRoutes(): Router {
   const routes = Router();

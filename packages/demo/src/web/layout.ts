@@ -77,20 +77,22 @@ export const openPage = (title: string, content: Html): string =>
 </body>`,
   );
 
-const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KB`);
+const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KiB`);
 
 export interface PageFacts extends ResponseMeta {
   readonly mayKill: boolean;
+  readonly dashboardUrl: string | null;
 }
 
 /** Names the visitor's node and its buddy, and says how to kill the node. `live.js` keeps the names up to date. */
-const nodePanel = ({ node, buddy, mayKill }: PageFacts): Html | null =>
+const nodePanel = ({ node, buddy, mayKill, dashboardUrl }: PageFacts): Html | null =>
   node === null
     ? null
     : html`<section class="cluster" aria-label="Your node">
 <div><p>Node <b data-node>${node}</b> serves you.
 <span data-fact="buddy"${buddy === null ? html` hidden` : null}>If it dies, its buddy takes over: <b>${buddy}</b>.</span></p>
-<p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p></div>
+<p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p>
+${dashboardUrl === null ? null : html`<p>Watch all nodes on <a href="${dashboardUrl}" target="_blank" rel="noreferrer">the dashboard</a>. For its buttons, open the address that <code>npm run dashboard</code> prints.</p>`}</div>
 ${mayKill ? html`<form method="post" action="/kill"><button class="quiet">Kill <span data-node>${node}</span> for ${downSeconds} s</button></form>` : null}
 </section>`;
 
@@ -124,7 +126,7 @@ export const page = (
 <form method="post" action="/sign-out"><span class="who">${account}</span><button class="quiet">Sign out</button></form>
 </header>
 ${nodePanel(facts)}
-<p class="banner" id="banner" role="status"${facts.moved === null ? html` hidden` : null}>${facts.moved}</p>
+<p class="banner${facts.hasLostChanges ? ' warning' : null}" id="banner" role="status"${facts.moved === null ? html` hidden` : null}>${facts.moved}</p>
 <main id="main"><h1>${title}</h1>${content}</main>
 <footer>${chips(facts)}</footer>
 </body>`,

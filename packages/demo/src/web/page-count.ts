@@ -24,11 +24,13 @@ function readCount(req: Request): number | null {
   return found === undefined ? null : Number(found);
 }
 
+export const hasLostChanges = (req: Request): boolean => (sessionOf(req).pages ?? 0) < (readCount(req) ?? 0);
+
 /** Compares the two counts. Null for a client that has none. Call it before `countPage`. */
 export function describePageCount(req: Request): string | null {
   const [inBrowser, inSession] = [readCount(req), sessionOf(req).pages ?? 0];
   if (inBrowser === null) return null;
-  if (inSession < inBrowser)
+  if (hasLostChanges(req))
     return `Your session has lost changes: your browser has counted ${inBrowser} pages, and the session only ${inSession}.`;
   const pages = inBrowser === 1 ? 'the 1 page' : `all ${inBrowser} pages`;
   return `Your session is whole: you are still signed in, and it has counted ${pages} that you had opened.`;

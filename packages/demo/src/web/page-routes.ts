@@ -3,7 +3,7 @@ import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory, type TransferHistory } from '../bank/transfer.ts';
 import { readAccount, readPreferences, transfer } from './input.ts';
-import { mayKill } from './kill-routes.ts';
+import { dashboardUrl, mayKill } from './kill-routes.ts';
 import type { Html, PageFacts } from './layout.ts';
 import { openPage, page } from './layout.ts';
 import { countPage, resetPageCount } from './page-count.ts';
@@ -15,7 +15,7 @@ import { defaultPreferences, endSession, type Preferences, sessionOf, startSessi
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
 function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
-  const facts = { ...responseMetaOf(req, res, source), mayKill: mayKill(req) };
+  const facts = { ...responseMetaOf(req, res, source), mayKill: mayKill(req), dashboardUrl: dashboardUrl(req) };
   countPage(req, res);
   return facts;
 }

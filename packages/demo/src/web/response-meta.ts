@@ -1,6 +1,6 @@
 import type { NextFunction, Request, Response } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
-import { describePageCount } from './page-count.ts';
+import { describePageCount, hasLostChanges } from './page-count.ts';
 import {
   decideMove,
   diedAt,
@@ -24,6 +24,7 @@ export interface ResponseMeta extends ShownLocation {
   readonly told: string;
   /** `n2 died 3 s ago. Its buddy n4 serves you now. …`; null when nothing moved lately. */
   readonly moved: string | null;
+  readonly hasLostChanges: boolean;
 }
 
 /** Starts the clock that `responseMetaOf` reads. */
@@ -47,6 +48,7 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
     warm,
     told: `${warm ? 'warm' : 'cold'}: ${formatMs(ms)} ms, from the ${source}`,
     moved: moved && !isOver(moved, now) ? `${formatMove(moved, now)} ${describePageCount(req) ?? ''}`.trim() : null,
+    hasLostChanges: hasLostChanges(req),
   };
 }
 

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
-import { type OptionReader, readEnvFile, whole } from '@limpet/config';
+import { explainBareTime, type OptionReader, readEnvFile, whole } from '@limpet/config';
 import { type PinTarget, parseNodeId } from '@limpet/core';
 import type { Status, UpstreamStatus } from '@limpet/supervisor';
 import { resolveApp } from '../start/app-command.ts';
@@ -12,8 +12,10 @@ import { type CommandFlag, connect, flag, type Invocation, usageError } from './
 export function readFlag<T>(call: Invocation, name: string, reader: OptionReader<T>, byDefault: T): T {
   const written = call.flags.get(name)?.[0];
   const value = written === undefined ? byDefault : reader.read(written, call.folder);
-  if (value !== undefined) return value;
-  throw usageError(`${name} is ${written}: ${reader.allowed}`);
+  if (value === undefined) throw usageError(`${name} is ${written}: expected ${reader.allowed}`);
+  const note = explainBareTime(reader, written, value);
+  if (note !== null) call.screen.err(name + note);
+  return value;
 }
 
 /** Returns the first argument, or reads standard input if it is `-`. */

@@ -3,7 +3,7 @@ import { didYouMean } from '@limpet/core';
 /** What pm2, docker, systemctl and frameworks call Limpet's commands. */
 const commands: Readonly<Record<string, readonly string[]>> = {
   status: ['list', 'ls', 'ps', 'l', 'show', 'describe', 'info'],
-  top: ['monit', 'dashboard'],
+  top: ['monit'],
   logs: ['log', 'tail'],
   start: ['run', 'serve', 'up'],
   stop: ['delete', 'down', 'quit', 'shutdown'],

@@ -54,7 +54,7 @@ async function start(call: Invocation, ask: Ask, [file]: readonly string[]): Pro
 
 async function share(call: Invocation, ask: Ask, [version = '', percent = '']: readonly string[]): Promise<ExitCode> {
   const value = whole(0, 100).read(percent, call.folder);
-  if (value === undefined) throw usageError(`"${percent}" is not a valid share: ${whole(0, 100).allowed}`);
+  if (value === undefined) throw usageError(`"${percent}" is not a valid share: expected ${whole(0, 100).allowed}`);
   await ask('share', { version, share: value });
   call.screen.out(`${version} gets ${value} % of the new users; its current users stay on it`);
   return 0;

@@ -51,6 +51,7 @@ export const check: Command = {
     const app = call.words[0] === undefined ? null : resolveApp(call, settings);
     const notice = app === null ? null : chooseInstallation(app.file, ownInstallation()).notice;
     refuseProblems(await findStartProblems(resolved));
+    for (const note of resolved.notes) call.screen.err(note);
     if (call.flags.has('--json')) {
       const found = { app: app?.file ?? null, configFile: file?.path ?? null, pools: planPools(settings) };
       call.screen.out(JSON.stringify({ ...found, settings, origins }));

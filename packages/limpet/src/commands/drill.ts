@@ -105,7 +105,8 @@ export const drill: Command = {
       paths,
     };
     const report = readReportFile(call, problems);
-    const { settings, origins } = await loadSettings({ ...call, problems }, passedOn);
+    const { settings, origins, notes } = await loadSettings({ ...call, problems }, passedOn);
+    for (const note of notes) call.screen.err(note);
     const timeouts = planTimeouts(settings, origins.idle, idleMsFor(plan));
     const heap = planHeap(asked, settings.nodeArgs, call.words.length === 0);
     const faults = heap === 'unlimited' ? asked.filter((kind) => kind !== 'memory') : asked;

@@ -1,4 +1,5 @@
-import type { FollowedSession, WhyResult } from '@limpet/supervisor';
+import { type AffinitySource, defaultPool, nodePool } from '@limpet/core';
+import type { FollowedSession, WhyPinned, WhyResult } from '@limpet/supervisor';
 import { clientCommand, connect, flag, jsonFlag, printResult } from '../command-line/command.ts';
 import { readSecretArgument } from '../command-line/flag-values.ts';
 import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
@@ -84,7 +85,7 @@ export const why = clientCommand({
   usage: 'why <cookie or id>',
   summary: 'says which node has a session, and why that one',
   about:
-    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first node that is in service is the primary, and the next is its buddy. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
+    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first node that is in service is the primary, and the next is its buddy. For any other cookie, it asks the balancers to which node or upstream they send its user. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
   words: [1, 1],
   wordName: 'a cookie or an id',
   examples: [
@@ -95,9 +96,31 @@ export const why = clientCommand({
     const ask = await connect(call);
     const id = await readSecretArgument(call);
     const found = await ask('why', { id });
-    return printResult(call, found, formatWhy(found));
+    return printResult(call, found, 'pins' in found ? formatPins(found) : formatWhy(found));
   },
 });
+
+const learned = 'the balancers route by this id, which the app has set';
+const pinReasons: { readonly [by in AffinitySource]: string } = {
+  detect: learned,
+  learn: learned,
+  connection: learned,
+  route: 'the route at the end of the id leads there',
+  insert: "Limpet's own cookie names it",
+  link: 'the user has followed a pin link',
+  hash: "the cookie's hash selects it",
+  ip: "the user's address selects it",
+};
+
+/** Lines of `limpet why` for a cookie without a session of Limpet. */
+export const formatPins = ({ pins }: WhyPinned): readonly string[] =>
+  pins.flatMap(({ pool, upstream, by, isAvailable }) => {
+    const name = pool === nodePool || pool === defaultPool ? upstream : `${pool}/${upstream}`;
+    return [
+      `${name} ${isAvailable ? 'serves' : 'has served'} this user: ${pinReasons[by]}`,
+      ...(isAvailable ? [] : [`${name} is not in service, so the next request goes to another`]),
+    ];
+  });
 
 /** Lines of `limpet why`. */
 export function formatWhy({ hash, secret, secrets, ranks, primary, held, reason }: WhyResult): readonly string[] {

@@ -71,9 +71,14 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   const log = await openLog(call, wanted, ownInstallation().version);
   call.screen.progress('preparing the run directory and loading saved sessions');
   if (planner.notice !== null) log.info(planner.notice);
+  const withNotes = (request: typeof wanted): StartRequest => {
+    for (const note of request.notes) log.info(note);
+    return request;
+  };
   // The release in which the cluster was started may be deleted by now.
-  const readAgain = () => readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) });
-  return await runCluster(wanted, readAgain, planner, log, call.screen);
+  const readAgain = () =>
+    readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) }).then(withNotes);
+  return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen);
 }
 
 async function refuseClients(call: Invocation): Promise<void> {
@@ -85,8 +90,8 @@ async function refuseClients(call: Invocation): Promise<void> {
 const nothingToStart =
   'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081';
 
-async function readWanted(typed: Invocation): Promise<StartRequest> {
-  const { settings, origins, file } = await loadSettings(typed);
+async function readWanted(typed: Invocation): Promise<StartRequest & { readonly notes: readonly string[] }> {
+  const { settings, origins, file, notes } = await loadSettings(typed);
   const call = withAppOfFile(typed, file);
   const hasPools = planPools(settings).length > 0;
   const hasApp = call.words.length > 0 || (call.rest.length > 0 && !hasPools);
@@ -94,7 +99,7 @@ async function readWanted(typed: Invocation): Promise<StartRequest> {
   refuseProblems([...(hasApp ? findAppProblems(settings) : []), ...findUnusedFlags(settings, origins, hasApp)]);
   const env = withoutKnown(await readEnvFiles(settings.envFile), call.environment);
   const app = hasApp ? resolveApp({ ...call, environment: { ...env, ...call.environment } }, settings) : null;
-  return { settings, origins, app: app && { ...app, cwd: app.cwd ?? call.folder }, env };
+  return { settings, origins, app: app && { ...app, cwd: app.cwd ?? call.folder }, env, notes };
 }
 
 async function openLog(

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
-import { clientCommand, findRunDir } from '../command-line/command.ts';
+import { clientCommand, connect, findRunDir, printResult } from '../command-line/command.ts';
 import { ownSessionsText } from '../output/format-banner.ts';
 import { formatPools, formatVersions } from '../output/format-pools.ts';
 import { formatSessionLog } from '../output/format-sessions.ts';
@@ -40,6 +40,26 @@ export const status = clientCommand({
       }
       return 1;
     }
+  },
+});
+
+export const dashboard = clientCommand({
+  name: 'dashboard',
+  usage: 'dashboard [options]',
+  summary: "prints the dashboard's address with the admin token",
+  about:
+    'Prints the address of the dashboard. The address contains the admin token, which the buttons need, so whoever has it can control the cluster.',
+  examples: [
+    ['limpet dashboard', 'the address to open in a browser'],
+    ['xdg-open "$(limpet dashboard)"', 'opens it on a Linux desktop'],
+  ],
+  async run(call) {
+    const { admin } = await (await connect(call))('status', null);
+    const { signedUrl } = await import('@limpet/supervisor');
+    const url = signedUrl(await findRunDir(call), admin.url);
+    if (url === admin.url)
+      call.screen.err('the address lacks the token: admin-token in the run directory cannot be read');
+    return printResult(call, { url }, [url]);
   },
 });
 
@@ -105,7 +125,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
   return [
     ...(status.admin.url.includes('#')
       ? [`app ${status.url}`, `admin ${status.admin.url}`]
-      : [`app ${status.url}   admin ${status.admin.url}`]),
+      : [`app ${status.url}   admin ${status.admin.url} (with the token: limpet dashboard)`]),
     [
       ...(nodes.length === 0 ? [] : [view === null ? 'starting' : status.settled ? 'settled' : 'sessions are moving']),
       `supervisor pid ${supervisor.pid}`,

@@ -24,7 +24,7 @@ export const numberReader =
     const written = call.flags.get(name)?.[0];
     const value = written === undefined ? (byDefault ?? least) : Number(written);
     if (!Number.isInteger(value) || value < least || value > most || written === '')
-      problems.push(`${name} is ${written}: a whole number from ${least} to ${most}`);
+      problems.push(`${name} is ${written}: expected a whole number from ${least} to ${most}`);
     return value;
   };
 

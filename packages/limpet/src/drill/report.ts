@@ -94,7 +94,7 @@ const faultHead = [
   'fault',
   'faults',
   'kills',
-  'first success p50',
+  'served again p50',
   'p99',
   'max',
   'settled p50',
@@ -115,7 +115,7 @@ export function formatReport(report: DrillReport): string {
     about(report),
     ...block([...countRows(report), ...zeroRows(report)]),
     '',
-    'milliseconds from the fault to the first success of one of its users',
+    'milliseconds from the fault until one of its users was served again',
     ...block([faultHead, ...faultRows(report)]),
     '',
     ...block([deathHead, ...deathRows(report)]),
@@ -139,7 +139,7 @@ ${verdict(report)}
 
 ${formatMarkdownTable(['what', 'count'], [...countRows(report), ...zeroRows(report)])}
 
-Milliseconds from the fault to the first success of one of its users:
+Milliseconds from the fault until one of its users was served again:
 
 ${formatMarkdownTable(faultHead, faultRows(report))}
 
@@ -154,7 +154,7 @@ export const formatProgress = (
   { counters, kills, seconds }: Pick<DrillResult, 'counters' | 'kills' | 'seconds'>,
   last: FaultRecord,
 ): string => {
-  const first = last.firstSuccessMs === null ? '' : ` · first success ${ms(last.firstSuccessMs)} ms`;
+  const first = last.firstSuccessMs === null ? '' : ` · users served again after ${ms(last.firstSuccessMs)} ms`;
   const bad =
     counters.failedIdempotent +
     counters.lostWrites +

@@ -8,31 +8,29 @@ export function formatDeath(death: DeathReport): string {
   return [
     `${death.node} died (${death.how})`,
     formatTaken(death),
-    ...(death.servedAfterMs === null ? [] : [`served again after ${ms(death.servedAfterMs)}`]),
+    ...(death.servedAfterMs === null ? [] : [`users served again after ${ms(death.servedAfterMs)}`]),
     ...(death.copiesAfterMs === null ? [] : [`takeover complete after ${ms(death.copiesAfterMs)}`]),
     ...(death.backAfterMs === null ? [] : [`${death.node} back after ${ms(death.backAfterMs)}`]),
     ...(death.downMs === undefined ? [] : [`${death.node} stays down for ${formatAge(death.downMs)}`]),
   ].join(' · ');
 }
 
-/** What `limpet kill` prints. */
+/** What `limpet kill` prints. It leaves out the steps that this failover does not have. */
 export function formatKill(death: DeathReport): readonly string[] {
+  const { node, successor = 'buddies', complete, downMs } = death;
   const line = (title: string, text: string): string => `  ${title.padEnd(26)} ${text}`;
-  const time = (title: string, value: number | null, otherwise: string): string =>
-    line(title, value === null ? otherwise : ms(value));
+  const time = (title: string, value: number | null, otherwise: string | null): readonly string[] =>
+    [value === null ? otherwise : ms(value)].flatMap((text) => (text === null ? [] : line(title, text)));
   return [
-    `${death.node} died (${death.how})`,
-    time('detected after', death.detectedMs, 'not measured'),
-    time('buddies promoted after', promotedMs(death), 'not measured'),
-    time('first success after', death.servedAfterMs, 'none seen'),
-    line('sessions', formatTaken(death)),
-    // A complete report has no takeover time if the store has no buddies.
-    ...(death.complete && death.copiesAfterMs === null
-      ? []
-      : [time('takeover complete after', death.copiesAfterMs, 'not yet')]),
-    death.downMs === undefined
-      ? time(`${death.node} back after`, death.backAfterMs, 'not back yet')
-      : line(`${death.node} stays down for`, formatAge(death.downMs)),
+    `${node} died (${death.how})`,
+    `  ${formatTaken(death)}`,
+    ...time('detected after', death.detectedMs, 'not measured'),
+    ...(successor === 'buddies' ? time('buddies promoted after', promotedMs(death), 'not measured') : []),
+    ...time('users served again after', death.servedAfterMs, successor === 'next-worker' ? null : 'not measured'),
+    ...time('takeover complete after', death.copiesAfterMs, complete || successor !== 'buddies' ? null : 'not yet'),
+    ...(downMs === undefined
+      ? time(`${node} back after`, death.backAfterMs, 'not back yet')
+      : [line(`${node} stays down for`, formatAge(downMs))]),
   ];
 }
 
@@ -40,17 +38,30 @@ export function formatKill(death: DeathReport): readonly string[] {
 const promotedMs = (death: DeathReport): number | null =>
   death.detectedMs === null ? null : death.detectedMs + death.publishedMs;
 
-function formatTaken({ sessions, took, lost, lostIsExact, ownSessions }: DeathReport): string {
+function formatTaken(death: DeathReport): string {
+  const { sessions, ownSessions } = death;
   if (ownSessions !== undefined && !sessions) return ownSessionsText[ownSessions];
-  if (sessions === null) return 'sessions not counted';
-  const parts = Object.entries(took)
-    .filter(([, n]) => n > 0)
-    .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
-    .map(([node, n]) => `${node} ${n}`);
-  if (lost !== null && lost > 0) parts.push(`lost ${lostIsExact ? '' : 'about '}${lost}`);
-  const total = count(sessions, 'session');
-  const taken = parts.length === 0 ? total : `${total}: ${parts.join(', ')}`;
+  const taken = describeSessions(death);
   return ownSessions === undefined || ownSessions === 'store' ? taken : `${taken}; ${ownSessionsText[ownSessions]}`;
+}
+
+/** `1 session moved to n4`. */
+function describeSessions({ node, sessions: all, took, lost, lostIsExact, successor }: DeathReport): string {
+  if (all === null) return 'its sessions were not counted';
+  const takers = Object.entries(took)
+    .filter(([, n]) => n > 0)
+    .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
+  const kept = all - (lost ?? 0);
+  const verb = (n: number, one: string, several: string): string => `${sessions(n)} ${n === 1 ? one : several}`;
+  const losses = lost ? [`${lostIsExact ? '' : 'about '}${verb(lost, 'was', 'were')} lost`] : [];
+  if (kept <= 0) return losses[0] ?? 'it had no sessions';
+  if (takers.length === 0)
+    return successor === 'others'
+      ? `${verb(kept, 'stays', 'stay')} in the store`
+      : `${verb(kept, 'waits', 'wait')} for the next worker`;
+  const nameOf = (taker: string): string => (taker === node ? `the new worker of ${node}` : taker);
+  const to = takers.map(([taker, n]) => (takers.length === 1 ? nameOf(taker) : `${nameOf(taker)} (${formatWhole(n)})`));
+  return [`${sessions(kept)} moved to ${new Intl.ListFormat('en-GB').format(to)}`, ...losses].join(', and ');
 }
 
 /** Matches the first line of an uncaught error as Node prints it. */

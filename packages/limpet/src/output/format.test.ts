@@ -106,17 +106,19 @@ test('suggests commands in the style in which the cluster was started', () => {
 
 test('prints every figure of a death in one line', () => {
   expect(formatDeath(death)).toBe(
-    'n2 died (SIGKILL) · 151 sessions: n1 52, n3 49, n4 50 · served again after 9 ms · takeover complete after 140 ms · n2 back after 610 ms',
+    'n2 died (SIGKILL) · 151 sessions moved to n1 (52), n3 (49) and n4 (50) · users served again after 9 ms · takeover complete after 140 ms · n2 back after 610 ms',
   );
 });
 
 test('omits the figures of a death that were not measured', () => {
   const partly = { ...death, took: {}, servedAfterMs: null, copiesAfterMs: null, backAfterMs: null };
-  expect(formatDeath({ ...partly, sessions: 1, lost: 1 })).toBe('n2 died (SIGKILL) · 1 session: lost 1');
+  expect(formatDeath({ ...partly, sessions: 1, lost: 1 })).toBe('n2 died (SIGKILL) · 1 session was lost');
   expect(formatDeath({ ...partly, sessions: 0, how: 'exit 1', error: 'Error: no' })).toBe(
-    'n2 died (exit 1) · 0 sessions',
+    'n2 died (exit 1) · it had no sessions',
   );
-  expect(formatDeath({ ...partly, sessions: null, lost: null })).toBe('n2 died (SIGKILL) · sessions not counted');
+  expect(formatDeath({ ...partly, sessions: null, lost: null })).toBe(
+    'n2 died (SIGKILL) · its sessions were not counted',
+  );
 });
 
 test('does not repeat an error that the app has printed', () => {
@@ -129,14 +131,26 @@ test('does not repeat an error that the app has printed', () => {
 test('prints each figure of a kill on its own line', () => {
   expect(formatKill(death)).toEqual([
     'n2 died (SIGKILL)',
+    '  151 sessions moved to n1 (52), n3 (49) and n4 (50)',
     '  detected after             2.3 ms',
     '  buddies promoted after     5 ms',
-    '  first success after        9 ms',
-    '  sessions                   151 sessions: n1 52, n3 49, n4 50',
+    '  users served again after   9 ms',
     '  takeover complete after    140 ms',
     '  n2 back after              610 ms',
   ]);
   expect(formatKill({ ...death, copiesAfterMs: null }).join(), 'a store without copies').not.toContain('takeover');
+});
+
+test('speaks of no buddy when the last node is killed, or the store has no session log', () => {
+  const alone = { ...death, sessions: 1, took: {}, servedAfterMs: null, copiesAfterMs: null, downMs: 20_000 };
+  expect(formatKill({ ...alone, successor: 'next-worker' })).toEqual([
+    'n2 died (SIGKILL)',
+    '  1 session waits for the next worker',
+    '  detected after             2.3 ms',
+    '  n2 stays down for          20 s',
+  ]);
+  expect(formatKill({ ...alone, successor: 'others' }).join()).toMatch(/^(?!.*budd).*1 session stays in the store/);
+  expect(formatKill({ ...alone, took: { n4: 1 } })[1]).toBe('  1 session moved to n4');
 });
 
 test('prints times with a decimal below 10 ms, and in seconds from 10 s', () => {
@@ -264,7 +278,9 @@ test('prints below the table why a node is down', () => {
       },
     ],
   });
-  expect(lines.join('\n')).toBe(`app http://127.0.0.1:8080   admin http://127.0.0.1:9090
+  expect(
+    lines.join('\n'),
+  ).toBe(`app http://127.0.0.1:8080   admin http://127.0.0.1:9090 (with the token: limpet dashboard)
 sessions are moving · supervisor pid 1 · b1 pid 2 · Node's HTTP parser (--lane careful)
 
 node  pid  status  uptime  restarts  cpu   memory  sessions  in flight

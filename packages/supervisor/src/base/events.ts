@@ -24,8 +24,10 @@ export interface DeathReport {
   readonly at: number;
   /** The view without it. */
   readonly view: ViewNumber;
-  /** Sessions whose primary it was. */
+  /** Sessions whose primary it was. If no node has taken them over, it is the worker's last report. */
   readonly sessions: number | null;
+  /** Who serves its users next: its buddies, other nodes that have no session log, or, if none is in service, the next worker to start. */
+  readonly successor?: 'buddies' | 'others' | 'next-worker';
   /** Where its app kept sessions that `sessions` does not count; absent if it had none. */
   readonly ownSessions?: Exclude<AppSessions['keptIn'], 'limpet'>;
   /** How many of them each survivor took over. */

@@ -82,7 +82,8 @@ async function findOwnSession(runDir: string, { node, headers }: NodeRequest): P
     if (error instanceof LimpetError && error.code === 'LIMPET_BAD_COMMAND') return null;
     throw error;
   });
-  if (answer === null || answer.primary === node) return answer?.id ?? null;
+  if (answer === null || 'pins' in answer) return null;
+  if (answer.primary === node) return answer.id ?? null;
   throw badCommand(
     `this session is on ${answer.primary ?? 'no node at the moment'}, not on ${node}: send the request there, or without the cookie`,
   );

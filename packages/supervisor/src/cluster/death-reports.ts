@@ -11,6 +11,7 @@ const reportsMax = 20;
 interface OpenReport {
   readonly draft: { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
   readonly provenAt: number;
+  readonly reportedSessions: number | null;
   /** Survivors that have not yet said what they took over. */
   readonly awaited: Set<string>;
   readonly final: Deferred<DeathReport>;
@@ -31,6 +32,8 @@ interface ProvenDeath {
   readonly signalAt: number | null;
   /** Whether other nodes take its sessions over. */
   readonly hasBuddies: boolean;
+  /** How many sessions the worker last reported. */
+  readonly reportedSessions: number | null;
   /** Whether a request for one of its users was served; null if none could be sent. */
   readonly probe: Promise<boolean> | null;
 }
@@ -38,7 +41,7 @@ interface ProvenDeath {
 /** Collects the figures of each death from the workers and balancers. */
 export class DeathReports {
   readonly #open = new Set<OpenReport>();
-  readonly #recent: DeathReport[] = [];
+  readonly #recent: OpenReport['draft'][] = [];
 
   /** The newest last. */
   get recent(): readonly DeathReport[] {
@@ -60,6 +63,7 @@ export class DeathReports {
         at: Date.now(),
         view: { term: view.term, number: view.number },
         sessions: null,
+        successor: view.ring.length === 0 ? 'next-worker' : hasBuddies ? 'buddies' : 'others',
         took: {},
         detectedMs: signalAt === null ? null : toTenths(provenAt - signalAt),
         servedAfterMs: null,
@@ -68,6 +72,7 @@ export class DeathReports {
         complete: false,
       },
       provenAt,
+      reportedSessions: proven.reportedSessions,
       awaited: new Set(hasBuddies ? view.ring : []),
       final: defer(),
       timer: setTimeout(() => this.#finish(open), deathReportMs),
@@ -112,12 +117,16 @@ export class DeathReports {
 
   /** The node is in the ring again. */
   recordJoined(node: string, incarnation: number): void {
+    const isBack = (draft: DeathReport): boolean =>
+      draft.node === node && incarnation > draft.incarnation && draft.backAfterMs === null;
     for (const open of this.#open) {
-      if (open.draft.node !== node || open.isReturnKnown || incarnation <= open.draft.incarnation) continue;
+      if (!isBack(open.draft)) continue;
       open.isReturnKnown = true;
       open.draft.backAfterMs = msSince(open.provenAt);
       this.#finishIfComplete(open);
     }
+    // A report may have been given long before the return, and `status` still shows it.
+    for (const draft of this.#recent) if (isBack(draft)) draft.backAfterMs = Date.now() - draft.at;
   }
 
   /** The node has died too. If it `staysDown`, the report of its own death does not wait for its return. */
@@ -149,7 +158,8 @@ export class DeathReports {
     const took = Object.values(draft.took);
     this.#open.delete(open);
     clearTimeout(timer);
-    draft.sessions = awaited.size > 0 && took.length === 0 ? null : sumOf(took) + (draft.lost ?? 0);
+    if (took.length > 0) draft.sessions = sumOf(took) + (draft.lost ?? 0);
+    else draft.sessions = awaited.size > 0 ? null : open.reportedSessions;
     final.resolve({ ...draft });
   }
 }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration } from '@limpet/config';
 import { type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
@@ -25,6 +26,8 @@ import type { PublishedView, ViewEffect } from './view-loop.ts';
 
 /** How long a signalled worker may take to die before `killNode` gives up on it. */
 const killWaitMs = 10_000;
+/** A worker sends its figures twice a second, unless it hangs. */
+const statsWaitMs = 2_000;
 
 interface ObservedDeath {
   readonly death: Death;
@@ -139,6 +142,7 @@ function openDeathReport(
     diskMs,
     signalAt: worker?.signalAt ?? null,
     hasBuddies: copiesOf(cluster.options) > 1,
+    reportedSessions: worker?.stats.primary ?? null,
     probe: sendProbe(cluster, death.node),
     facts: {
       pid: worker?.running.pid ?? null,
@@ -195,6 +199,11 @@ function restartNode(cluster: ClusterContext, slot: NodeSlot, worker: WorkerProc
   cluster.serving.reject(new LimpetError('LIMPET_ALL_NODES_FAILED', { app: cluster.options.app?.file ?? '', reason }));
 }
 
+async function nextStats(worker: WorkerProcess | null): Promise<void> {
+  const [before, endMs] = [worker?.stats, performance.now() + statsWaitMs];
+  while (worker !== null && worker.stats === before && performance.now() < endMs) await sleep(20);
+}
+
 /**
  * Signals a node's worker, and resolves with its final report. The node's next worker starts after `downMs`. Rejects with
  * LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN or LIMPET_STILL_ALIVE.
@@ -205,6 +214,8 @@ export async function killNode(
   signal: NodeJS.Signals,
   downMs = 0,
 ): Promise<DeathReport> {
+  // No node will count the sessions by taking them over, so the report has only the worker's own figure.
+  if (downMs > 0 && cluster.views.ring.length === 1) await nextStats(cluster.workers.slotOf(node).worker);
   const { worker } = cluster.workers.slotOf(node);
   if (worker === null || worker.readyAt === null) throw new LimpetError('LIMPET_NODE_DOWN', { node });
   cluster.environment.pace.markActive();

@@ -21,7 +21,7 @@ import { hasTarget, type NamedTarget, pinUsers, resolveTarget, weighNode } from 
 import { reloadCluster, withNewEnvironment } from './reload.ts';
 import { describeCluster } from './status.ts';
 import { describeCut, stopCluster } from './stop.ts';
-import { findId, placeSession, queryWhy, signingKeyOf, type WhyResult } from './why.ts';
+import { cookiesIn, findId, placeSession, queryWhy, signingKeyOf, type WhyPinned, type WhyResult } from './why.ts';
 
 interface NodeBody {
   readonly node: string;
@@ -50,6 +50,8 @@ interface DeployBody {
 
 /** A drain of an upstream may take a week, and a killed node may stay down as long. */
 const delayMsMax = 7 * 24 * 60 * 60_000;
+/** How long a balancer may take to say where a cookie leads. */
+const pinsMs = 3_000;
 const linkMsMax = 30 * 24 * 3_600_000;
 
 /**
@@ -131,15 +133,26 @@ const queries = {
   find: ({ finder, options }, { name }: { readonly name: string }) =>
     finder.find(readSessionName(name, options.cookieName)),
   /** Combines the placement computed from the view with the session that the nodes report. */
-  async why(cluster, body: { readonly id: string; readonly whole?: boolean }): Promise<WhyResult> {
+  async why(cluster, body: { readonly id: string; readonly whole?: boolean }): Promise<WhyResult | WhyPinned> {
     const { keys, views, options, desired } = cluster;
     const nodes = cluster.workers.slots.map(({ id }) => id);
     const { versions } = desired.now;
     const why = queryWhy({ keys, view: views.view, cookieName: options.cookieName, nodes, versions }, body);
+    if (why === null) return await askForPins(cluster, cookiesIn(body.id));
     const found = await cluster.finder.find(why.hash).catch(() => null);
     return { ...why, held: found && { version: found.version, bytes: found.bytes, createdAt: found.createdAt } };
   },
 } satisfies Record<string, (cluster: ClusterContext, body: never) => unknown>;
+
+/** Only the balancers know where a cookie of the app's own leads. */
+async function askForPins({ control }: ClusterContext, cookie: string): Promise<WhyPinned> {
+  const asked = control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe', cookie }, pinsMs));
+  const pins = (await Promise.all(asked)).find((reply) => reply?.pins !== undefined)?.pins ?? [];
+  if (pins[0] !== undefined) return { primary: pins[0].upstream, pins };
+  throw badCommand(
+    'this is not the id of a session of this cluster, and no balancer has seen the app set it since the start. Give the whole Cookie header of a recent request, because Limpet may route the user by a cookie of its own',
+  );
+}
 
 export type Query = keyof typeof queries;
 type BodyOf<Entry> = Entry extends (cluster: never, body: infer Body) => unknown ? Body : never;

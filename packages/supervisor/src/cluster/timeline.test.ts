@@ -19,6 +19,13 @@ test('lists a view after the death that caused it', async () => {
   expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL) and is being replaced', 'in service: n1 n3']);
 });
 
+test('lists the nodes in service only when they change', async () => {
+  const timeline = new TimelineRecorder(0);
+  for (const ring of [['n1'], ['n1', 'n2'], ['n1', 'n2'], ['n1']]) timeline.view({ ring } as never);
+  await Promise.resolve();
+  expect(textsOf(timeline)).toEqual(['in service: n1', 'in service: n1 n2', 'in service: n1']);
+});
+
 test("marks only an improvement of an upstream's health as a recovery", () => {
   const timeline = new TimelineRecorder(0);
   for (const change of ['down', 'up', 'ejected', 'readmitted'] as const) {

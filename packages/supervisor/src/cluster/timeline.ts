@@ -1,3 +1,4 @@
+import { formatDuration } from '@limpet/config';
 import type { View } from '@limpet/core';
 import type { Happening, HappeningKind } from '../base/api-types.ts';
 import { type ClusterEvent, type DeathReport, kindOfError, type OperationChange, openReport } from '../base/events.ts';
@@ -12,6 +13,8 @@ export class TimelineRecorder {
   readonly #watchers = new Set<(happening: Happening) => void>();
   /** Starts at the current time, so that ids are higher than those of an earlier supervisor. */
   #id: number;
+  /** The nodes of the last view that was listed. */
+  #ring: string | null = null;
 
   constructor(nowMs: number) {
     this.#id = Math.floor(nowMs);
@@ -40,8 +43,10 @@ export class TimelineRecorder {
     for (const watcher of this.#watchers) watcher(whole);
   }
 
-  /** Deferred to a microtask, so that the view appears after the events of the same turn that caused it. */
+  /** Deferred to a microtask, so that the view appears after the events of the same turn that caused it. Most views change no node. */
   view(view: View): void {
+    if (String(view.ring) === this.#ring) return;
+    this.#ring = String(view.ring);
     queueMicrotask(() => this.add({ kind: 'view', node: null, text: describeView(view) }));
   }
 
@@ -138,17 +143,21 @@ function describePromotion({ node, sessions, took, ownSessions }: DeathReport): 
   const shares =
     takers.length > namesMax
       ? `${takers.length} nodes`
-      : takers.map(([taker, count]) => `${taker} (${count})`).join(', ');
-  return `${sessionsOf(sessions ?? 0)} of ${node} taken over${shares === '' ? '' : ` by ${shares}`}`;
+      : takers.map(([taker, count]) => (takers.length === 1 ? taker : `${taker} (${count})`)).join(', ');
+  return shares === '' ? `${node} had no sessions` : `${sessionsOf(sessions ?? 0)} of ${node} moved to ${shares}`;
 }
 
-function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterMs }: DeathReport): string {
+function describeRecovery(report: DeathReport): string {
+  const { node, sessions, lost, successor, servedAfterMs, copiesAfterMs, backAfterMs, downMs } = report;
   const after = (what: string, ms: number | null) => (ms === null ? [] : [`${what} after ${Math.round(ms)} ms`]);
   const times = [
-    ...after('its users served again', servedAfterMs),
+    ...after('users served again', servedAfterMs),
     ...after('takeover complete', copiesAfterMs),
     ...after('back', backAfterMs),
+    ...(downMs === undefined ? [] : [`kept down for ${formatDuration(downMs)}`]),
   ];
   const losses = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
-  return `${node}: ${[...losses, ...times].join(', ') || 'nothing more is known'}`;
+  const kept =
+    successor === 'next-worker' && sessions && !lost ? [`${sessionsOf(sessions)} kept for the next worker`] : [];
+  return `${node}: ${[...losses, ...kept, ...times].join(', ') || 'not back yet'}`;
 }

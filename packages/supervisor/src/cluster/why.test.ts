@@ -18,13 +18,21 @@ const viewOf = (ring: readonly number[]): View => ({
   hashVersion: 1,
 });
 const v1 = { name: 'v1', arm: 0, nodes };
-const ask = (id: unknown, view: View | null, versions = [v1]) =>
+const query = (id: unknown, view: View | null, versions = [v1]) =>
   queryWhy({ keys, view, cookieName: 'JSESSIONID', nodes, versions }, { id });
+const ask = (...args: Parameters<typeof query>) => query(...args) ?? expect.fail('the id was not found');
 const { id, hash, primary } = placeSession(keys, viewOf([1, 2, 3, 4]), 'JSESSIONID', undefined);
 const signed = (text: string) => `s:${text}.${'A'.repeat(43)}`;
 
 test('gives the same node as routing for an id alone, in a cookie or signed by the app', () => {
-  for (const text of [id, `JSESSIONID=${id}`, `theme=dark; JSESSIONID=${id}; x=1`, `JSESSIONID=${signed(id)}`]) {
+  for (const text of [
+    id,
+    `JSESSIONID=${id}`,
+    `theme=dark; JSESSIONID=${id}; x=1`,
+    `JSESSIONID=${signed(id)}`,
+    `Cookie: JSESSIONID=${id}`,
+    `JSESSIONID=old; a=${signed('E'.repeat(40))}; b=${signed(id)}`,
+  ]) {
     const answer = ask(text, viewOf([1, 2, 3, 4]));
     expect(answer).toMatchObject({ hash, secret: 1, secrets: 2, primary, movesTo: null });
     expect(answer.ranks.map(({ role }) => role)).toEqual(['primary', 'buddy', 'spare', 'spare']);
@@ -68,10 +76,9 @@ test('ranks the nodes of other versions last, and names the reason', () => {
   expect(put).toMatchObject({ primary: 'n3', reason: { kind: 'put', place: 'n3', since: 9 } });
 });
 
-test('refuses a forged, foreign or missing id', () => {
+test('finds no session for a forged or missing id', () => {
   const foreign = placeSession(deriveKeys([old]), null, 'JSESSIONID', undefined).id;
   expect(ask(foreign, null)).toMatchObject({ secret: 2, primary: null });
   const forged = `${id.slice(0, -1)}${id.endsWith('A') ? 'B' : 'A'}`;
-  for (const text of [forged, 'JSESSIONID=', '', null, 7])
-    expect(() => ask(text, null)).toThrow('not the id of a session');
+  for (const text of [forged, 'JSESSIONID=', '', null, 7]) expect(query(text, null)).toBeNull();
 });

@@ -1,10 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import {
   assign,
+  type CookiePin,
   createRank,
   familyOf,
   formatSessionId,
-  LimpetError,
+  keyOfSignedPair,
   type NodeId,
   parseSessionId,
   placementBytes,
@@ -69,23 +70,36 @@ export interface WhyParts {
   readonly versions: readonly Pick<AppVersion, 'name' | 'arm' | 'nodes'>[];
 }
 
-/** The id in a cookie, a `Cookie` header with others beside it, or alone. The signed cookie of an unchanged app may have any name. */
-export const findId = (text: string, cookieName: string): string =>
-  unsigned(readCookie(text, cookieName)[0] ?? /([E-H][\w-]{39})\.[\w+/%-]{16}/.exec(text)?.[1] ?? text.trim());
+/** `why` for a cookie without a session of Limpet, by which the balancers keep its user at one node or upstream. */
+export interface WhyPinned {
+  /** The node or upstream of the first pin. */
+  readonly primary: string;
+  readonly pins: readonly CookiePin[];
+}
 
-/** Answers `why`. Throws LIMPET_BAD_COMMAND for an id that is not from this cluster. */
-export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'> {
-  const { keys, view, cookieName, nodes } = parts;
+/** What may be ids in a cookie, in a `Cookie` header, or alone. The signed cookie of an unchanged app may have any name. */
+const findIds = (text: string, cookieName: string): readonly string[] => [
+  ...readCookie(text, cookieName).map(unsigned),
+  ...[keyOfSignedPair(text) ?? []].flat(),
+  ...Array.from(text.matchAll(/[E-H][\w-]{39}(?=\.[\w+/%-]{16})/g), ([id]) => id),
+  unsigned(text.trim()),
+];
+
+export const findId = (text: string, cookieName: string): string => findIds(text, cookieName)[0] ?? '';
+
+/** The cookies in what a user has copied from a browser's tools, or from the output of curl. */
+export const cookiesIn = (text: unknown): string =>
+  typeof text === 'string' ? text.replace(/^[\s<>]*(?:set-)?cookie:/i, '').trim() : '';
+
+/** Answers `why` for a session of Limpet. Null if `body` has no id of this cluster. */
+export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'> | null {
+  const { keys, view, cookieName } = parts;
   const { id: text, whole } = Object(body) as { readonly id?: unknown; readonly whole?: unknown };
-  const written = typeof text === 'string' ? findId(text, cookieName) : '';
-  const at = keys.macKeys.findIndex((key) => parseSessionId(written, [sipKey(key)]) !== null);
-  if (at < 0) {
-    const why =
-      nodes.length === 0
-        ? 'it has no sessions of its own: this cluster runs no app, `limpet status` shows how many users each upstream has'
-        : `this is not the id of a session of this cluster (a cookie ${cookieName}=…, or its value)`;
-    throw new LimpetError('LIMPET_BAD_COMMAND', { why });
-  }
+  const signerOf = (one: string): number =>
+    keys.macKeys.findIndex((key) => parseSessionId(one, [sipKey(key)]) !== null);
+  const written = findIds(cookiesIn(text), cookieName).find((one) => signerOf(one) >= 0);
+  if (written === undefined) return null;
+  const at = signerOf(written);
   // Parsed above.
   const id = written as SessionId;
   const known = { ...(whole === true && { id }), hash: shortHash(id), secret: at + 1, secrets: keys.macKeys.length };

@@ -86,6 +86,10 @@ export class ClusterMetrics {
     return counters === undefined ? noTraffic : trafficOf(counters);
   }
 
+  responsesOf(node: string, incarnation: number): Pick<NodeTraffic, 'requests' | 'errors'> {
+    return this.#traffic.responsesOf(node, incarnation);
+  }
+
   /** All requests, including those that reached no node or upstream. */
   totalTraffic(): NodeTraffic {
     const { nodes } = this.#traffic;

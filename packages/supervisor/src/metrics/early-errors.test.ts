@@ -3,8 +3,8 @@ import { EarlyErrors, evidenceMs, firstReportMs } from './early-errors.ts';
 import { noTraffic } from './traffic.ts';
 
 const [old, fresh] = [
-  { slot: { id: 'n2' }, readyAt: 0 },
-  { slot: { id: 'n1' }, readyAt: 2_000 },
+  { slot: { id: 'n2' }, incarnation: 1, readyAt: 0 },
+  { slot: { id: 'n1' }, incarnation: 2, readyAt: 2_000 },
 ];
 
 /** `fresh` has just become ready. Before that, `old` has failed so many of 10 requests; null: it has had none. */
@@ -12,7 +12,7 @@ function restart(oldErrors: number | null) {
   const totals = new Map<string, typeof noTraffic>();
   const warnings: string[] = [];
   const nodeTraffic = (node: string) => totals.get(node) ?? noTraffic;
-  const watch = new EarlyErrors({ nodeTraffic }, { readyPath: null, readyTimeoutMs: 60_000 }, (line) =>
+  const watch = new EarlyErrors({ responsesOf: nodeTraffic }, { readyPath: null, readyTimeoutMs: 60_000 }, (line) =>
     warnings.push(line),
   );
   const count = (node: string, errors: number): void => {

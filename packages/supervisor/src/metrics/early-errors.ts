@@ -1,5 +1,5 @@
 import type { Config } from '@limpet/config';
-import type { NodeTraffic, TrafficFigures } from './traffic.ts';
+import type { NodeTraffic, TrafficTotals } from './traffic.ts';
 
 /** Balancers report every second, so a new worker's first responses are known after this time. */
 export const firstReportMs = 2_200;
@@ -13,8 +13,11 @@ export const readyPathRemedy =
 
 type ResponseCounts = Pick<NodeTraffic, 'requests' | 'errors'>;
 
+type WorkerFigures = Pick<TrafficTotals, 'responsesOf'>;
+
 interface WatchedWorker {
   readonly slot: { readonly id: string };
+  readonly incarnation: number;
   readonly readyAt: number | null;
 }
 
@@ -32,7 +35,7 @@ interface EarlyRecord {
 
 /** Finds new workers that listen but cannot serve yet. It only watches the responses to users, and sends no request itself. */
 export class EarlyErrors {
-  readonly #figures: TrafficFigures;
+  readonly #figures: WorkerFigures;
   readonly #options: Pick<Config, 'readyPath' | 'readyTimeoutMs'>;
   readonly #warn: (message: string) => void;
   readonly #records = new WeakMap<WatchedWorker, EarlyRecord>();
@@ -42,7 +45,7 @@ export class EarlyErrors {
   #hasWarned = false;
 
   constructor(
-    figures: TrafficFigures,
+    figures: WorkerFigures,
     options: Pick<Config, 'readyPath' | 'readyTimeoutMs'>,
     warn: (message: string) => void,
   ) {
@@ -88,7 +91,7 @@ export class EarlyErrors {
     worker: WatchedWorker,
     nowMs: number,
   ): { worker: WatchedWorker; record: EarlyRecord; counts: ResponseCounts }[] {
-    const counted = this.#figures.nodeTraffic(worker.slot.id);
+    const counted = this.#figures.responsesOf(worker.slot.id, worker.incarnation);
     const expectsRequests = nowMs - this.#respondedAtMs < firstReportMs;
     const record = this.#records.get(worker) ?? { counted, failedAtMs: null, hasServed: false, expectsRequests };
     this.#records.set(worker, record);

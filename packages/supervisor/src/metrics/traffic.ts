@@ -1,4 +1,4 @@
-import { addCounts, latencyBoundsMs, type NodeCounters, requestMetrics } from '@limpet/core';
+import { addCounts, latencyBoundsMs, type NodeCounters, requestMetrics, type WorkerResponses } from '@limpet/core';
 
 /** Adds up counters that restart at zero with each incarnation. */
 export class CumulativeTotals<Counted> {
@@ -114,6 +114,15 @@ export class TrafficTotals {
 
   of(balancer: string): BalancerCounters {
     return this.#totals.get(balancer)?.total ?? [];
+  }
+
+  /** What one worker has responded itself, as far as the running balancers have seen it. */
+  responsesOf(node: string, incarnation: number): Omit<WorkerResponses, 'incarnation'> {
+    const reports = [...this.#present.values()]
+      .flat()
+      .filter((one) => one.node === node && one.worker?.incarnation === incarnation);
+    const sum = (key: keyof WorkerResponses): number => reports.reduce((all, one) => all + (one.worker?.[key] ?? 0), 0);
+    return { requests: sum('requests'), errors: sum('errors') };
   }
 
   /** One entry per node, summed over all balancers. */

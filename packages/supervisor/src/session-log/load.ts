@@ -61,7 +61,7 @@ interface LoadSummary extends CopyReport {
 
 /**
  * For a start without surviving processes: makes a new log folder with the sessions of the last run; null where the store has no log.
- * The supervisor's term must be above `term`. Rejects with LIMPET_SESSION_LOG, and leaves the sessions where they were.
+ * The supervisor's term must be above `term`. Rejects with a LimpetError that names the place at fault, and leaves the sessions where they were.
  */
 export async function loadSessions(
   parts: LoadParts,
@@ -90,13 +90,13 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
   const isLogNewer = source.files.length > 0 || former?.newestIn === 'log';
   let copies = isLogNewer && String(former?.repository) === String(repository) ? (former?.copies ?? {}) : {};
   const record = (newestIn: FormerStore['newestIn'], carried: readonly string[] = []): void =>
-    writeFormerStore(run.formerStore, { repository, newestIn, copies, carried }, keys.macKeys);
+    recordFormerStore(parts, { repository, newestIn, copies, carried });
   if (source.files.length + Object.keys(copies).length > 0) {
     const draft = join(run.saved, `saved-${randomBytes(8).toString('hex')}.part`);
     const aheadMs = source.files[0]?.aheadMs ?? 0;
     try {
       const loaded = await copy(source, logsIn(draft), filterOf(parts, null, aheadMs), signal);
-      if (loaded.error !== null) throw new Error(loaded.error);
+      if (loaded.error !== null) throw runDirectoryError(run, loaded.error);
       const transfer = { ...options, repository, keys: keys.macKeys, waitMs: toRedisMs };
       await transferToRepository(transfer, { folder: logsIn(draft), aheadMs, copies }, (all) => {
         copies = all;
@@ -105,6 +105,7 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
       report(source, loaded, Math.round(performance.now() - begin), parts);
     } catch (error) {
       signal?.throwIfAborted();
+      if (isOfRunDirectory(error)) throw error;
       const why = `the saved sessions cannot be carried over to it, and stay in ${run.saved}: ${reasonOf(error)}`;
       throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why }, error);
     } finally {
@@ -129,7 +130,7 @@ async function copyOrReturn(
   if (former?.newestIn !== 'repository') return await copy(source, to, filter, signal);
   const { repository } = former;
   const record = (newestIn: FormerStore['newestIn'], copies: FormerStore['copies']): void =>
-    writeFormerStore(run.formerStore, { repository, newestIn, copies }, keys.macKeys);
+    recordFormerStore(parts, { repository, newestIn, copies });
   if (source.left !== null || source.files.length > 0 || !options.keepSessions) {
     record('log', source.left !== null || source.files.length > 0 ? former.copies : {});
     return await copy(source, to, filter, signal);
@@ -214,6 +215,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
     loaded: files.map((file) => basename(file.path)),
   });
   let loaded: LoadSummary;
+  let isLogWritten = false;
   try {
     log.claim();
     const { bytesMax } = log;
@@ -227,16 +229,33 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
     log.recordLoadedBytes(loaded.liveBytes);
     await syncTree(path);
     syncFolder(directory);
+    isLogWritten = true;
     writeCurrent(run, path);
     await loaded.commit?.();
   } catch (error) {
     if (readCurrent(run) !== path) removeLogFolder(path, run);
     signal?.throwIfAborted();
+    if (isOfRunDirectory(error)) throw error;
+    if (isLogWritten) throw runDirectoryError(run, error);
     throw new LimpetError('LIMPET_SESSION_LOG', { dir: directory, why: reasonOf(error) }, error);
   }
   if (left !== null && !loaded.isIncomplete) removeLogFolder(left.path, run);
   report(source, loaded, Math.round(performance.now() - begin), parts);
   return log;
+}
+
+const runDirectoryError = ({ path }: RunDirectory, cause: unknown): LimpetError =>
+  new LimpetError('LIMPET_RUN_DIRECTORY', { dir: path, why: reasonOf(cause) }, cause);
+
+const isOfRunDirectory = (error: unknown): boolean =>
+  error instanceof LimpetError && error.code === 'LIMPET_RUN_DIRECTORY';
+
+function recordFormerStore({ run, keys }: LoadParts, former: Parameters<typeof writeFormerStore>[1]): void {
+  try {
+    writeFormerStore(run.formerStore, former, keys.macKeys);
+  } catch (error) {
+    throw runDirectoryError(run, error);
+  }
 }
 
 function filterOf({ options, keys }: LoadParts, left: LogFolder | null, aheadMs: number): SessionFilter {
