@@ -29,13 +29,54 @@ describe('a handover', () => {
     expect(await former.safe(held, second)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('refuses a late change once a request has begun at the new primary', async () => {
+  test('refuses a late change of an attribute that a request uses at the new primary', async () => {
     const { members, id, former, held, first } = await running();
     members.publish([n2], [n1]);
     members.advance(2_000);
-    await engineOf(members, n2).open(id, nextRequest());
+    const there = (await engineOf(members, n2).open(id, nextRequest())) as SessionHandle;
+    there.live = { isInUse: (name: string) => name === 'n' };
     expect(await former.commit(held, first, changeOf({ n: 2 }))).toMatchObject({ kind: 'unknown' });
     expect(await read(members, id)).toEqual({ n: 1 });
+  });
+
+  test('refuses a late change while a request of an earlier release of session() runs at the new primary', async () => {
+    const { members, id, former, held, first } = await running();
+    members.publish([n2], [n1]);
+    members.advance(2_000);
+    ((await engineOf(members, n2).open(id, nextRequest())) as SessionHandle).live = {};
+    expect(await former.commit(held, first, changeOf({ other: 2 }))).toMatchObject({ kind: 'unknown' });
+  });
+
+  test.each([
+    ['stays away', false],
+    ['comes back', true],
+  ])('merges late changes of other attributes when the session %s, and overwrites none', async (_, isBack) => {
+    const { members, id, former, held, first, second } = await running();
+    members.publish([n2], [n1]);
+    members.advance(2_000);
+    await increment(members, id);
+    if (isBack) members.publish([n1, n2]);
+    expect(await former.commit(held, first, changeOf({ other: 1 }))).toEqual({ kind: 'safe' });
+    expect(await former.commit(held, second, changeOf({ other: 2 }))).toEqual({ kind: 'safe' });
+    expect(await former.commit(held, second, changeOf({ n: 7 }))).toMatchObject({ kind: 'unknown' });
+    expect(await read(members, id)).toEqual({ n: 2, other: 2 });
+  });
+
+  test('overwrites nothing after a merged change whose confirmation was lost', async () => {
+    const { members, id, former, held, first, only } = await running();
+    members.publish([n2], [n1]);
+    members.advance(2_000);
+    await increment(members, id);
+    const [{ log }] = only(n2) as [ReturnType<typeof only>[number]];
+    const write = log.write.bind(log);
+    const lossy = vi.spyOn(log, 'write').mockImplementation((entries, ...rest) => {
+      if (entries[0]?.kind !== 'note') return write(entries, ...rest);
+      lossy.mockRestore();
+      return true;
+    });
+    expect(await former.commit(held, first, changeOf({ other: 1 }))).toEqual({ kind: 'safe' });
+    expect(await former.commit(held, first, changeOf({ n: 7 }))).toMatchObject({ kind: 'unknown' });
+    expect(await read(members, id)).toEqual({ n: 2, other: 1 });
   });
 
   test('does not wait for requests that have ended while the session was back at their worker', async () => {

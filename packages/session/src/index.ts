@@ -2,6 +2,7 @@ export { decode, encode, isSameEncoding } from './codec/codec.ts';
 export { type CookieOptions, ResponseCookie, type SameSite, type SessionCookie } from './cookie/session-cookie.ts';
 export type * from './engine/engine.ts';
 export { MissingSessionCounter, rejectUnsafe, unloadedBy, warnFailed } from './engine/engine.ts';
+export { meetsPremises, type Premise, premisesOf } from './engine/premises.ts';
 export { refuseUncaught, warnOnce } from './engine/request-errors.ts';
 export { lock } from './middleware/lock.ts';
 export { enterSession, markBegun, type SessionMiddleware, session } from './middleware/middleware.ts';

@@ -1,6 +1,7 @@
 import {
   applyCommit,
   type Commit,
+  type CommitInput,
   markDeleted,
   numberOf,
   type RequestId,
@@ -8,7 +9,7 @@ import {
   type VersionStamp,
   type WorkingRecord,
 } from '@limpet/core';
-import { safe, unknown, type Verdict } from '@limpet/session';
+import { type Premise, premisesOf, safe, unknown, type Verdict } from '@limpet/session';
 import type { ReceivedNote } from '../files/log-set.ts';
 import type { Note } from '../files/record-body.ts';
 import type { CommitName, Ownership } from '../rules/ownership.ts';
@@ -27,6 +28,7 @@ interface Handover {
 interface ForwardedCommit {
   readonly commit: Commit;
   readonly replacedBase: VersionStamp | null;
+  readonly premises: readonly Premise[] | null;
   readonly follows: CommitName | null;
   readonly settle: (verdict: Verdict) => void;
   readonly untilMs: number;
@@ -121,10 +123,12 @@ export class HandedOverSessions {
     return former !== undefined && former.running.size > 0 && this.#options.now() < former.since + handoverMs;
   }
 
-  commit(id: SessionId, commit: Commit): Verdict | Promise<Verdict> {
+  commit(id: SessionId, commit: Commit, input: CommitInput): Verdict | Promise<Verdict> {
     const former = this.#sessions.get(id);
     if (former === undefined || former.isCut) return unknown;
     const { record, pending } = former;
+    // A new id takes all attributes along, and so depends on the whole version.
+    const premises = commit.create === null && !commit.destroy ? premisesOf(record, input) : null;
     // Applied locally too, because the next change builds on this one.
     applyCommit(record, record.mark, commit, 0, this.#options.bounds);
     const replaced = commit.replaces === null ? undefined : this.#sessions.get(commit.replaces);
@@ -132,7 +136,7 @@ export class HandedOverSessions {
       this.#sequence += 1;
       const untilMs = this.#options.now() + this.#options.deadlineMs;
       const follows = [...pending.values()].at(-1)?.commit ?? null;
-      pending.set(this.#sequence, { commit, follows, settle, untilMs, replacedBase: replaced?.base ?? null });
+      pending.set(this.#sequence, { commit, premises, follows, settle, untilMs, replacedBase: replaced?.base ?? null });
       this.#send(id, former, this.#sequence);
     });
     if (replaced !== undefined) {
@@ -207,11 +211,11 @@ export class HandedOverSessions {
     const pending = former.pending.get(sequence);
     const current = this.#ownership.view;
     if (pending === undefined || former.primary === null || current === null) return;
-    const { commit, follows, replacedBase } = pending;
+    const { commit, premises, follows, replacedBase } = pending;
     former.sentAtMs = this.#options.now();
     const view = numberOf(current);
     this.#sendNote(
-      { kind: 'forward', id, view, sequence, commit, follows, base: former.base, replacedBase },
+      { kind: 'forward', id, view, sequence, commit, follows, base: former.base, replacedBase, premises },
       former.primary,
     );
   }

@@ -247,7 +247,7 @@ export class LogEngine implements Engine {
   commit(handle: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const record = handle as WorkingRecord;
     const commit = this.#commitOf(record, request, input);
-    if (this.#handedOver.has(record.id, request)) return this.#forward(record.id, commit);
+    if (this.#handedOver.has(record.id, request)) return this.#forward(record.id, commit, input);
     const session = this.#sessions.of(record);
     if (session === null) return unknown;
     const isNew = commit.create !== null && input.bury === null;
@@ -323,9 +323,9 @@ export class LogEngine implements Engine {
     return waiting;
   }
 
-  #forward(id: SessionId, commit: Commit): Verdict | Promise<Verdict> {
+  #forward(id: SessionId, commit: Commit, input: CommitInput): Verdict | Promise<Verdict> {
     const { now } = this.#options;
-    const [sinceMs, verdict] = [now(), this.#handedOver.commit(id, commit)];
+    const [sinceMs, verdict] = [now(), this.#handedOver.commit(id, commit, input)];
     if (verdict instanceof Promise) void verdict.then(() => this.#work.replication.record(now() - sinceMs));
     return verdict;
   }

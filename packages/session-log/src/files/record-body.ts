@@ -10,6 +10,7 @@ import type {
   VersionStamp,
   ViewNumber,
 } from '@limpet/core';
+import type { Premise } from '@limpet/session';
 import type { CommitName } from '../rules/ownership.ts';
 
 /** Room for a session with a full request log. When the buffer first grows, V8 discards the compiled code of all writers. */
@@ -109,6 +110,10 @@ export class ByteReader {
   constructor(buffer: Buffer, at = 0) {
     this.#buffer = buffer;
     this.#at = at;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#buffer.length;
   }
 
   byte(): number {
@@ -350,6 +355,8 @@ export type Note =
       readonly base: VersionStamp;
       /** The base version of the session that `commit.replaces` replaces. */
       readonly replacedBase: VersionStamp | null;
+      /** If they are met, the change may also be added to a newer version. Null: it may not. */
+      readonly premises: readonly Premise[] | null;
     }
   /** The result of a `forward` of the member with this address. */
   | {
@@ -397,6 +404,7 @@ export function writeNote(to: ByteWriter, note: Note): void {
       writeFollows(to, note.follows);
       writeMark(to, note.base);
       writeMarkOrNull(to, note.replacedBase);
+      if (note.premises !== null) writePremises(to, note.premises);
       return;
     case 'settled':
       to.text(note.to);
@@ -430,6 +438,9 @@ export function readNote(from: ByteReader): Note {
           from.byte() === 0 ? null : { request: from.text() as RequestId, ordinal: from.count(), at: from.number() },
         base: readMark(from),
         replacedBase: readMarkOrNull(from),
+        premises: from.isAtEnd
+          ? null
+          : from.list(() => [from.text(), from.byte() === 0 ? null : from.bytes()] as const),
       };
     }
     case 'settled': {
@@ -447,6 +458,16 @@ function writeFollows(to: ByteWriter, follows: CommitName | null): void {
   to.text(follows.request);
   to.count(follows.ordinal);
   to.number(follows.at);
+}
+
+/** They come last, where a worker of an earlier release neither writes nor reads anything. */
+function writePremises(to: ByteWriter, premises: readonly Premise[]): void {
+  to.count(premises.length);
+  for (const [name, value] of premises) {
+    to.text(name);
+    to.byte(value === null ? 0 : 1);
+    if (value !== null) to.bytes(value);
+  }
 }
 
 function writeMarkOrNull(to: ByteWriter, mark: VersionStamp | null): void {

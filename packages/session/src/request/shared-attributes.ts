@@ -231,6 +231,11 @@ export class SharedAttributes {
     return names.filter((name) => this.#slots.get(name)?.isPresent ?? true);
   }
 
+  /** Whether a running request has read or changed the attribute. The worker's copy of Limpet calls it, so its name is fixed. */
+  isInUse(name: string): boolean {
+    return this.#running.some(({ seen }) => seen.has(name));
+  }
+
   /** Attributes set to undefined do not count. */
   isEmpty(): boolean {
     for (const name of this.#allNames()) {
