@@ -82,6 +82,16 @@ export const knownPackages: ReadonlyMap<string, KnownPackage> = new Map(
     'koa-ratelimit': { finding: limiter, uses: ['limiter/memory.js:prototype.get'] },
     'express-brute': { finding: limiter, uses: ['MemoryStore.prototype.set'] },
 
+    'prom-client': {
+      finding: orOneNode(
+        'each node has its own counters, and each scrape reaches any node, so the figures jump up and down',
+        'Serve the metrics of all nodes together (docs/monitoring.md)',
+      ),
+      uses: ['Registry.prototype.metrics'],
+      // A registry that `AggregatorRegistry` has made of several processes' figures holds plain objects.
+      isUsedBy: ({ _metrics }) => Object.values(Object(_metrics)).some((metric) => metric?.constructor !== Object),
+    },
+
     'node-cache': { finding: cache, uses: ['prototype._checkData'] },
     'memory-cache': { finding: cache, uses: ['put'] },
     apicache: { finding: cache, uses: ['memory-cache.js:prototype.add'] },
