@@ -23,9 +23,8 @@ if (run === null) {
 }
 process.stdout.on('error', () => {});
 process.stderr.on('error', () => {});
-// Detached from the terminal, a hang-up or Ctrl-C is meant for the supervisor.
-process.on('SIGINT', () => {});
-process.on('SIGHUP', () => {});
+// These are meant for the supervisor, and may be sent to all processes of a service. At SIGUSR1, Node would start its debugger.
+for (const signal of ['SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2']) process.on(signal, () => {});
 process.on('SIGTERM', await begin(run));
 
 /** Returns the function for a graceful stop. The balancer is imported on demand, so that a port holder stays small. */

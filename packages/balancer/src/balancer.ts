@@ -438,7 +438,6 @@ export function startBalancer(
     onEnd,
   });
   process.on('exit', () => balancer.closeLogs());
-  // SIGUSR1 reopens the log, as in nginx. Without a handler, Node would start its debugger.
-  process.on('SIGUSR1', () => balancer.closeLogs());
+  for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => balancer.closeLogs());
   return () => balancer.stop();
 }

@@ -1,6 +1,7 @@
 import type { Config } from '@limpet/config';
 import { beatMs } from '@limpet/core';
 import type { Audience, ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from './base/events.ts';
+import { reasonOf } from './base/files.ts';
 import { Admin } from './cluster/admin/admin.ts';
 import { renderMetrics } from './cluster/admin/prometheus.ts';
 import type { AdminBackend } from './cluster/admin/routes.ts';
@@ -53,8 +54,10 @@ export interface Cluster {
   restart(node: string | null, drainMs?: number | null): void;
   /** Applies a changed configuration and returns the differences. Rejects without any change if it is invalid. */
   reload(): Promise<readonly OptionDifference[]>;
-  /** Reopens the access log after a rotation. */
+  /** Reopens the access log and the output files after a rotation. */
   reopenLogs(): void;
+  /** From now on `output` events come as fast as their receiver takes them: while `isBehind`, the lines wait in their files. */
+  paceOutput(isBehind: () => boolean): void;
   /** Resolves when the cluster has stopped for any reason, with the outcome of saving its sessions; null: there were none. */
   readonly stopped: Promise<SaveOutcome | null>;
 }
@@ -101,7 +104,8 @@ export async function startCluster(
       kill: (node, name = 'SIGKILL') => killNode(cluster, node, name),
       restart: (node, drainMs) => restartNodes(cluster, node, drainMs),
       reload: () => reloadCluster(cluster),
-      reopenLogs: () => cluster.balancers.reopenLogs(),
+      reopenLogs: () => reopenLogs(cluster),
+      paceOutput: (isBehind) => cluster.environment.outputs.paceBy(isBehind),
       stopped: cluster.stop.saved.promise,
     };
   } catch (error) {
@@ -144,6 +148,15 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
     cluster.phase = 'failed';
     await (ownsProcesses ? abortCluster(cluster) : abandonCluster(cluster));
     throw error;
+  }
+}
+
+function reopenLogs({ balancers, environment, warn }: ClusterContext): void {
+  balancers.reopenLogs();
+  try {
+    environment.outputs.renew();
+  } catch (error) {
+    warn(`an output file cannot be reopened: ${reasonOf(error)}`);
   }
 }
 

@@ -4,7 +4,7 @@ import { planClientConnections, planNodeConnections, planUpstreamConnections } f
 describe('the connection limits', () => {
   test.each([
     // ulimit -n, --connections, balancers: clients, to all nodes, to one node
-    [1_024, 10_000, 1, 512, 384, 768],
+    [1_024, 10_000, 1, 448, 448, 768],
     [1_024, 100, 2, 100, 796, 384],
     [20_000, 10_000, 1, 10_000, 9_872, 15_000],
     [20_000, 11_500, 1, 11_500, 8_372, 15_000],

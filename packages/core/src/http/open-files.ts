@@ -7,10 +7,15 @@ const nodeShare = 0.75;
 
 /**
  * Fits client connections into the file descriptor limit (`ulimit -n`; Infinity if unknown). A client uses one descriptor, and its request
- * another for the connection to a node or upstream.
+ * or WebSocket another for the connection to a node or upstream.
  */
-export const planClientConnections = (wanted: number, filesMax: number): number =>
-  Math.max(1, Math.min(wanted, Math.max(Math.floor(filesMax / 2), filesMax - upstreamConnectionsEnough)));
+export function planClientConnections(wanted: number, filesMax: number): number {
+  const files = filesMax - balancerFilesKept;
+  return Math.min(wanted, Math.max(16, Math.floor(files / 2), files - upstreamConnectionsEnough));
+}
+
+/** The limit with which each of these clients can have a WebSocket. */
+export const planFiles = (clientConnections: number): number => 2 * clientConnections + balancerFilesKept;
 
 /** Connections to all nodes and upstreams share the descriptors that clients do not use. */
 export const planUpstreamConnections = (clientConnections: number, filesMax: number): number =>

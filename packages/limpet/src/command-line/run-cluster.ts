@@ -4,7 +4,7 @@ import { LimpetError } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';
-import { type ClusterLog, isUnsaved } from '../output/cluster-log.ts';
+import { isUnsaved, type StdoutLog } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
 import { hintWhenNotReady } from '../output/start-progress.ts';
 import { messageOf } from '../output/units.ts';
@@ -20,6 +20,8 @@ export type SignalAction =
   | { readonly kind: 'end' }
   /** Read the configuration again. */
   | { readonly kind: 'reload' }
+  /** Open the log files again, as nginx does at SIGUSR1 and pm2 at SIGUSR2. */
+  | { readonly kind: 'reopen' }
   | { readonly kind: 'ignore' };
 
 /** npm and the terminal each deliver a Ctrl-C to a script under `exec`, within a millisecond of each other. */
@@ -34,7 +36,8 @@ export class SignalRules {
     this.#hasTerminal = hasTerminal;
   }
 
-  step(signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP', nowMs: number): SignalAction {
+  step(signal: NodeJS.Signals, nowMs: number): SignalAction {
+    if (signal === 'SIGUSR1' || signal === 'SIGUSR2') return { kind: 'reopen' };
     if (signal === 'SIGHUP' && !this.#hasTerminal) return { kind: 'reload' };
     if (this.#drainingSince === null) {
       this.#drainingSince = nowMs;
@@ -59,16 +62,26 @@ export function hasTerminal(): boolean {
   }
 }
 
+/**
+ * The other signals that would end a process, except those of a faulty instruction, such as SIGSEGV: after a listener, the instruction
+ * would run again.
+ */
+const rareSignals = 'QUIT ABRT ALRM VTALRM PROF XCPU IO PWR STKFLT SYS'.split(' ').map((name) => `SIG${name}`);
+
+/** Whether a flag such as `--heapsnapshot-signal` or `--cpu-prof` has given the signal a use in this process. */
+function isUsedByNode(signal: string): boolean {
+  const flags = `${process.execArgv.join(' ')} ${process.env.NODE_OPTIONS}`;
+  return signal === 'SIGPROF' ? /--(?:cpu.)?prof|--inspect/.test(flags) : flags.includes(signal);
+}
+
 /** Calls `act` for each signal that concerns a cluster. */
-function handleSignals(act: (action: SignalAction['kind'] | 'reopen') => void): void {
+function handleSignals(act: (action: SignalAction) => void): void {
   const rules = new SignalRules(hasTerminal());
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    // Node loads the app's preloads from NODE_OPTIONS into this process too, and their listeners would exit before the sessions are saved.
-    process.removeAllListeners(signal);
-    process.on(signal, () => act(rules.step(signal, performance.now()).kind));
-  }
-  // SIGUSR1 reopens logs after a rotation, as in nginx. Without a listener Node would open its debugger.
-  process.on('SIGUSR1', () => act('reopen'));
+  const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', ...rareSignals.filter((signal) => !isUsedByNode(signal))];
+  // Node loads the app's preloads from NODE_OPTIONS into this process too, and their listeners would exit before the sessions are saved.
+  for (const signal of stopSignals) process.removeAllListeners(signal);
+  for (const signal of [...stopSignals, 'SIGUSR1', 'SIGUSR2'] as NodeJS.Signals[])
+    process.on(signal, () => act(rules.step(signal, performance.now())));
 }
 
 /**
@@ -79,7 +92,7 @@ export async function runCluster(
   first: StartRequest,
   readAgain: () => Promise<StartRequest>,
   planner: StartPlanner,
-  log: ClusterLog,
+  log: StdoutLog,
   screen: Screen,
 ): Promise<ExitCode | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
@@ -105,12 +118,13 @@ export async function runCluster(
       .catch((error) => warn(`the reload failed, and the old configuration stays in effect: ${messageOf(error)}`));
   };
   handleSignals((action) => {
-    if (action === 'reopen') cluster?.reopenLogs();
-    else if (action === 'reload') reload();
-    else if (action !== 'ignore') {
-      if (action === 'end') code = 130;
+    if (action.kind === 'reopen') cluster?.reopenLogs();
+    else if (action.kind === 'reload') reload();
+    else if (action.kind !== 'ignore') {
+      if (action.kind === 'end') code = 130;
+      else if (rareSignals.includes(action.signal)) warn(`the supervisor got ${action.signal}, so the cluster stops`);
       stopping.abort();
-      void (action === 'end' ? cluster?.abort() : cluster?.stop());
+      void (action.kind === 'end' ? cluster?.abort() : cluster?.stop());
     }
   });
 
@@ -167,6 +181,7 @@ export async function runCluster(
 
   try {
     cluster = await (first.settings.watch && first.app !== null ? startWhenFixed(first.app.file) : start());
+    cluster?.paceOutput(log.isBehind);
     if (stopping.signal.aborted) void cluster?.stop();
     else if (cluster !== undefined && first.app !== null) {
       autoRestart = new AutoRestart(cluster, first.app.file, log.info);

@@ -15,7 +15,13 @@ import { findRunDir, usageError, withAppOfFile } from '../command-line/command.t
 import { runCluster } from '../command-line/run-cluster.ts';
 import { countPassedSockets } from '../command-line/systemd.ts';
 import { consumeEndpoint } from '../drill/endpoint.ts';
-import { type ClusterLog, filterByLevel, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
+import {
+  type ClusterLog,
+  filterByLevel,
+  openPrettyLog,
+  type StartFacts,
+  type StdoutLog,
+} from '../output/cluster-log.ts';
 import { suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
@@ -106,7 +112,7 @@ async function openLog(
   call: Invocation,
   { settings, origins, app, env }: StartRequest,
   version: string,
-): Promise<ClusterLog> {
+): Promise<StdoutLog> {
   const { balancers, store, copies } = settings;
   const nodes = app === null ? 0 : settings.nodes;
   const upstreams = planPools(settings).flatMap((pool) => pool.upstreams).length;
@@ -125,10 +131,11 @@ async function openLog(
   const isRaw = service !== undefined && /^(?:default|preset)/.test(origins.log);
   const kind = isRaw ? 'raw' : (settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json'));
   const hasJournal = isJournal(1, call.environment);
-  const finish = (own: ClusterLog): ClusterLog => {
+  const finish = (own: ClusterLog): StdoutLog => {
     const log = kind === 'raw' ? withRawOutput(own, writer) : own;
     const filtered = filterByLevel(hasJournal ? withPriorities(log, writer) : log, settings.logLevel);
-    return service === undefined ? filtered : withDatabaseRemedy(filtered, service);
+    const whole = service === undefined ? filtered : withDatabaseRemedy(filtered, service);
+    return { ...whole, isBehind: () => writer.isBehind };
   };
   if (kind === 'json' || (kind === 'raw' && !hasJournal && !call.screen.isTerminal)) {
     const { openJsonLog } = await import('../output/json-log.ts');

@@ -26,6 +26,12 @@ export interface ClusterLog {
   flush(): Promise<void>;
 }
 
+/** The log as it goes to standard output. */
+export interface StdoutLog extends ClusterLog {
+  /** Whether its reader has yet to take many lines. */
+  readonly isBehind: () => boolean;
+}
+
 /** The facts for the banner that are known before the cluster is ready. */
 export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirectUrl' | 'adminUrl'>;
 

@@ -3,8 +3,8 @@ import { write } from 'node:fs';
 /** Above this backlog lines are dropped, and a later line reports how many. */
 const waitingBytesMax = 8 * 1024 * 1024;
 const pieceBytesMax = 64 * 1024;
-/** Retry delay when a non-blocking pipe is full. */
-const retryMs = 20;
+/** The longest retry delay when a non-blocking pipe is full. The first is short, because a pipe holds only 64 KiB. */
+const retryMsMax = 20;
 /** Longest wait for a stalled reader at exit. */
 const flushMs = 1000;
 
@@ -27,6 +27,11 @@ export class LineWriter {
 
   constructor(fd: number) {
     this.#fd = fd;
+  }
+
+  /** More lines should wait where they are, because they may be dropped here. */
+  get isBehind(): boolean {
+    return this.#waitingBytes > waitingBytesMax / 4;
   }
 
   /** `text` is one line, with its line break. This method makes the class a pino destination. */
@@ -70,10 +75,10 @@ export class LineWriter {
     this.#write(piece);
   }
 
-  #write(piece: Buffer): void {
+  #write(piece: Buffer, retryMs = 1): void {
     write(this.#fd, piece, 0, piece.length, null, (error, written) => {
       if (error?.code === 'EAGAIN') {
-        setTimeout(() => this.#write(piece), retryMs);
+        setTimeout(() => this.#write(piece, Math.min(retryMsMax, 2 * retryMs)), retryMs);
         return;
       }
       // If the reader is gone (EPIPE) or the terminal closed (EIO), the cluster continues without output. After any other error, such as a

@@ -1,7 +1,13 @@
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { type Config, hasSessionLog } from '@limpet/config';
-import { LimpetError, planClientConnections } from '@limpet/core';
+import {
+  LimpetError,
+  planClientConnections,
+  planFiles,
+  planNodeConnections,
+  planUpstreamConnections,
+} from '@limpet/core';
 import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
 import { ControlServer } from '../base/control-server.ts';
 import type { ClusterEvent } from '../base/events.ts';
@@ -59,13 +65,16 @@ function warnOfOtherPorts({ host, port, redirectPort }: Config, passed: readonly
 }
 
 /** Balancers have the same limit as this process, and take no more connections than fit it. */
-function warnOfFewFiles({ clientLimits: { connections } }: Config, emit: Emit): void {
+function warnOfFewFiles({ clientLimits: { connections }, app, nodes, balancers }: Config, emit: Emit): void {
   const filesMax = readOpenFilesMax();
   const taken = planClientConnections(connections, filesMax);
   if (taken === connections) return;
+  const toNodes = app === null ? taken : nodes * planNodeConnections(balancers, filesMax);
+  const webSockets = Math.min(planUpstreamConnections(taken, filesMax), toNodes);
+  const fewer = webSockets < taken ? `, of which ${webSockets} may be WebSockets or streams` : '';
   emit({
     kind: 'warning',
-    message: `each balancer takes ${taken} connections of clients, not ${connections} (--connections): a process may open ${filesMax} files here, and up to half of them are for connections to nodes and upstreams. Raise the limit (ulimit -n ${2 * connections}; LimitNOFILE= of a systemd unit), or set --connections ${taken}`,
+    message: `each balancer takes ${taken} connections of clients, not ${connections} (--connections)${fewer}: a process may open ${filesMax} files here, and up to half of them are for connections to nodes and upstreams. Raise the limit (ulimit -n ${planFiles(connections)}; LimitNOFILE= of a systemd unit), or set --connections ${taken}`,
   });
 }
 

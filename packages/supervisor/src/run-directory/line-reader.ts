@@ -31,10 +31,15 @@ export class LineReader {
     this.#readFrom(this.#fd, Math.min(size - this.position, bytesMax));
   }
 
-  /** After a truncation: emits what a copy of the former file has beyond the position, and goes on at the start of the file. */
-  readRestFrom(copy: number): void {
-    this.#readFrom(copy, fstatSync(copy).size - this.position);
-    this.position = 0;
+  /**
+   * After a truncation: emits what a copy of the former file has beyond the position, at most `bytesMax`. Returns whether that was all, and
+   * then goes on at the start of the file.
+   */
+  readRestFrom(copy: number, bytesMax = Number.MAX_SAFE_INTEGER): boolean {
+    const rest = fstatSync(copy).size - this.position;
+    this.#readFrom(copy, Math.min(rest, bytesMax));
+    if (rest <= bytesMax) this.position = 0;
+    return rest <= bytesMax;
   }
 
   #readFrom(fd: number, bytes: number): void {

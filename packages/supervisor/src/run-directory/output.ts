@@ -2,7 +2,6 @@ import {
   appendFileSync,
   closeSync,
   copyFile,
-  existsSync,
   fstatSync,
   ftruncateSync,
   openSync,
@@ -12,15 +11,18 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Pace, processPace, writeLog } from '@limpet/transport';
-import { freeBytesAt } from '../base/files.ts';
+import { attempt, freeBytesAt } from '../base/files.ts';
 import { whilePaused } from '../base/proc.ts';
 import { LineReader } from './line-reader.ts';
 import { OutputTimeIndex } from './output-times.ts';
 
 /** How often the files are polled. Under load that costs less than an event for each line. */
 const pollMs = 100;
+/** How soon a receiver that is behind is asked again. */
+const behindMs = 20;
 /** Read from one file in one turn; the rest comes in the next. */
 const readBytesMax = 256 * 1024;
+const all = Number.MAX_SAFE_INTEGER;
 /** A file above this is copied to `<name>.1` and truncated. */
 const fileBytesMax = 64 * 1024 * 1024;
 /** On a small volume a file is rotated sooner: all files together, without their copies, get this share of the free room. */
@@ -34,17 +36,28 @@ export interface OutputFileOptions {
   readonly bytesMax?: number;
 }
 
+/** A moved or deleted file that processes still write to. Their new lines are copied to the current file. */
+interface FormerFile {
+  readonly fd: number;
+  readonly lines: LineReader;
+  /** The lines up to here are in no other file. */
+  readonly keptBytes: number;
+}
+
 /** The output file of one node or balancer. Its processes write it, and the supervisor tails it. */
 export class OutputFile {
   fd: number;
   readonly path: string;
   readonly #onLine: (line: string) => void;
   #lines: LineReader;
-  /** Deleted files that processes still write to. Their new lines are copied to the current file. */
-  #deleted: readonly { readonly fd: number; readonly lines: LineReader }[] = [];
+  #former: readonly FormerFile[] = [];
+  /** The copy that the last rotation has made, while some of its lines are unread. */
+  #copy: number | null = null;
   readonly #bytesMax: number;
   readonly #writers: () => readonly number[];
   readonly #times: OutputTimeIndex;
+  /** At the last poll. */
+  #size: number;
   #isRotating = false;
   #isClosed = false;
   #wasFull = false;
@@ -60,7 +73,8 @@ export class OutputFile {
     this.#bytesMax = bytesMax;
     this.#writers = writers;
     this.fd = openSync(path, 'a+', 0o600);
-    this.#lines = new LineReader(this.fd, fstatSync(this.fd).size, onLine);
+    this.#size = fstatSync(this.fd).size;
+    this.#lines = new LineReader(this.fd, this.#size, onLine);
     this.#times = new OutputTimeIndex(path);
     this.#recordTime();
   }
@@ -69,58 +83,70 @@ export class OutputFile {
     this.#times.record(fstatSync(this.fd));
   }
 
-  /** Recreates the file if it was deleted. */
+  /** Opens the path again if the file was moved or deleted. */
   renew(): void {
-    if (existsSync(this.path)) return;
-    const former = { fd: this.fd, lines: new LineReader(this.fd, this.#lines.position, (line) => this.#append(line)) };
+    const { ino, nlink } = fstatSync(this.fd);
+    if (statSync(this.path, { throwIfNoEntry: false })?.ino === ino) return;
+    const fd = openSync(this.path, 'a+', 0o600);
+    this.#read(all);
+    const lines = new LineReader(this.fd, this.#lines.position, (line) => writeLog(this.fd, `${line}\n`));
+    this.#former = [...this.#former, { fd: this.fd, lines, keptBytes: nlink === 0 ? 0 : lines.position }];
     this.#lines.finish();
-    this.fd = openSync(this.path, 'a+', 0o600);
-    this.#lines = new LineReader(this.fd, 0, this.#onLine);
-    this.#deleted = [...this.#deleted, former];
+    this.fd = fd;
+    this.#lines = new LineReader(fd, fstatSync(fd).size, this.#onLine);
     this.#recordTime();
   }
 
-  #append(line: string): void {
-    writeLog(this.fd, `${line}\n`);
+  #read(bytes: number): void {
+    if (this.#copy !== null) {
+      if (!this.#lines.readRestFrom(this.#copy, bytes)) return;
+      closeSync(this.#copy);
+      this.#copy = null;
+    }
+    this.#lines.read(bytes);
   }
 
-  /** Emits new lines, reading at most `readBytesMax`, and returns whether there were any. `roomBytes`: this file's part of the free room of its volume. */
-  readNew(roomBytes = Number.POSITIVE_INFINITY): boolean {
+  /** Emits new lines, reading at most `bytes`, and returns whether more wait. `roomBytes`: this file's part of the free room of its volume. */
+  readNew(roomBytes = Number.POSITIVE_INFINITY, bytes = readBytesMax): boolean {
     const bytesMax = Math.min(this.#bytesMax, Math.max(fileBytesMin, roomShare * roomBytes));
-    for (const { fd, lines } of this.#deleted) {
-      lines.read(readBytesMax);
-      // A deleted file uses disk space until its writer ends, so it is truncated.
-      if (fstatSync(fd).size >= bytesMax) this.#truncate(fd, lines, null);
+    for (const { fd, lines, keptBytes } of this.#former) {
+      lines.read(all);
+      // Otherwise the file would grow until its writer ends.
+      if (lines.position - keptBytes < bytesMax) continue;
+      this.#truncate(fd, keptBytes, () => lines.read(all));
+      lines.position = keptBytes;
     }
-    const { position } = this.#lines;
-    this.#lines.read(readBytesMax);
-    const hasGrown = this.#lines.position !== position;
+    this.#read(bytes);
+    const { size } = fstatSync(this.fd);
+    const hasGrown = size !== this.#size;
+    this.#size = size;
     if (hasGrown) this.#recordTime();
-    // By its size, not by what has been read: a writer may be faster than `readBytesMax`.
-    if (hasGrown && fstatSync(this.fd).size >= bytesMax) this.#rotate();
-    if (roomBytes === 0 && this.#lines.position >= fileBytesMin) this.#rotate();
+    // By its size, not by what has been read: a writer may be faster than the reader.
+    if ((hasGrown && size >= bytesMax) || (roomBytes === 0 && size >= fileBytesMin)) this.#rotate();
     if (roomBytes === 0 && !this.#wasFull && hasGrown)
       this.#onLine(`limpet: the volume of ${this.path} is full: output is lost until there is room`);
     this.#wasFull = roomBytes === 0 && (this.#wasFull || hasGrown);
-    return hasGrown;
+    return this.#copy !== null || this.#lines.position < size;
   }
 
   /** Call when the writer has died: emits the rest, including an unfinished last line. */
   finish(): void {
-    for (const { fd, lines } of this.#deleted) {
-      lines.read(Number.MAX_SAFE_INTEGER);
+    for (const { fd, lines, keptBytes } of this.#former) {
+      lines.read(all);
       lines.finish();
+      attempt(() => ftruncateSync(fd, Math.min(keptBytes, lines.position)), undefined);
       closeSync(fd);
     }
-    this.#deleted = [];
+    this.#former = [];
     this.#recordTime();
-    this.#lines.read(this.#bytesMax);
+    this.#read(all);
     this.#lines.finish();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const { fd } of [this, ...this.#deleted]) closeSync(fd);
+    if (this.#copy !== null) this.#read(all);
+    for (const { fd } of [this, ...this.#former]) closeSync(fd);
   }
 
   /** Rotates by copy and truncate, because the writers keep the file open. They append, so they continue at its start. */
@@ -128,6 +154,9 @@ export class OutputFile {
     if (this.#isRotating) return;
     this.#isRotating = true;
     const [fd, copyPath] = [this.fd, `${this.path}.1`];
+    if (this.#copy !== null) this.#read(all);
+    // A former file may have been moved to this name, and must not be written to.
+    attempt(() => rmSync(copyPath, { force: true }), undefined);
     copyFile(this.path, copyPath, (error) => {
       this.#isRotating = false;
       // The descriptor may be another file's by now.
@@ -135,7 +164,11 @@ export class OutputFile {
       try {
         // New output matters more than a part of the old.
         if (error !== null) rmSync(copyPath, { force: true });
-        this.#truncate(fd, this.#lines, error === null ? copyPath : null);
+        this.#truncate(fd, 0, () => completeCopy(fd, copyPath) || this.#lines.read(all));
+        // The unread lines are emitted from the copy, at the usual pace. All at once, they would be too many for standard output.
+        this.#copy = attempt(() => openSync(copyPath, 'r'), null);
+        if (this.#copy === null) this.#lines.position = 0;
+        this.#size = 0;
         this.#recordTime();
       } catch {
         // The disk is not writable, so the file keeps its size.
@@ -144,32 +177,29 @@ export class OutputFile {
   }
 
   /**
-   * Emits and copies the rest of a file, and empties it. A line that came between the last read and the truncation would be lost, and no
-   * process can make another one reopen its output. So the writers are paused for these last steps, which take about a millisecond.
+   * Cuts a file to `size`, after `save` has taken its lines. A line that came between the two would be lost, and no process can make
+   * another one reopen its output. So the writers are paused for these last steps, which take about a millisecond.
    */
-  #truncate(fd: number, lines: LineReader, copyPath: string | null): void {
-    const catchUp = (): void => {
-      lines.read(Number.MAX_SAFE_INTEGER);
-      if (copyPath !== null) completeCopy(fd, copyPath);
-    };
-    catchUp();
+  #truncate(fd: number, size: number, save: () => unknown): void {
+    save();
     whilePaused(this.#writers(), () => {
-      catchUp();
-      ftruncateSync(fd, 0);
+      save();
+      ftruncateSync(fd, size);
     });
-    lines.position = 0;
   }
 }
 
-/** Adds to the copy what the file has beyond it. If the volume is full the copy goes, because new output matters more than the old. */
-function completeCopy(fd: number, copyPath: string): void {
+/** Adds to the copy what the file has beyond it. If the volume is full it deletes the copy and returns false: new output matters more. */
+function completeCopy(fd: number, copyPath: string): boolean {
   try {
     const buffer = Buffer.allocUnsafe(readBytesMax);
     const { size } = fstatSync(fd);
     for (let at = statSync(copyPath).size; at < size; at += buffer.length)
       appendFileSync(copyPath, buffer.subarray(0, readSync(fd, buffer, 0, Math.min(buffer.length, size - at), at)));
+    return true;
   } catch {
     rmSync(copyPath, { force: true });
+    return false;
   }
 }
 
@@ -178,24 +208,30 @@ export class OutputFollower {
   readonly #files = new Set<OutputFile>();
   readonly #stopPolls: () => void;
   #timer: NodeJS.Timeout | undefined;
+  #isBehind: (() => boolean) | null = null;
 
   constructor(pace: Pace = processPace) {
     this.#stopPolls = pace.every(pollMs, () => this.#readAll());
   }
 
-  /** For an idle cluster, which does not poll: reads shortly, and then for as long as there is more. */
-  readSoon(): void {
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined;
-      if (this.#readAll()) this.readSoon();
-    }, pollMs).unref();
+  /** Reads without pauses while lines wait, and not at all while their receiver `isBehind`. */
+  paceBy(isBehind: () => boolean): void {
+    this.#isBehind = isBehind;
   }
 
-  /** Returns whether there was new output. */
-  #readAll(): boolean {
+  /** For an idle cluster, which does not poll: reads shortly, and then for as long as there is more. */
+  readSoon(delayMs = pollMs): void {
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      this.#readAll();
+    }, delayMs).unref();
+  }
+
+  #readAll(): void {
     const [first] = this.#files;
     const roomBytes = first === undefined ? 0 : freeBytesAt(dirname(first.path)) / this.#files.size;
-    return [...this.#files].filter((file) => file.readNew(roomBytes)).length > 0;
+    const waiting = [...this.#files].filter((file) => file.readNew(roomBytes, this.#isBehind?.() ? 0 : readBytesMax));
+    if (waiting.length > 0) this.readSoon(this.#isBehind === null ? pollMs : this.#isBehind() ? behindMs : 0);
   }
 
   add(file: OutputFile): void {
