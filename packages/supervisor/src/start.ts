@@ -190,6 +190,7 @@ function startTasks(cluster: ClusterContext): () => void {
     pace.every(tickMs, () => {
       stepMembership(cluster, { kind: 'tick' });
       cluster.earlyErrors.sample(workers.all, performance.now());
+      cluster.health.killDebugged(cluster.desired.now.restarts);
       advanceRestarts(cluster);
       advanceVersions(cluster);
       workers.sendInstanceNumbers();

@@ -18,6 +18,7 @@ if (run !== null) {
   // Imported dynamically, so that the app's threads do not load the whole worker.
   const { startWorker } = await compileEagerly(() => import('./start.ts'));
   await startWorker(run);
+  if (run.loadedFiles) (await import('./process/loaded-files.ts')).listLoadedFiles(run.loadedFiles);
   const service = process.env.LIMPET_SERVICE_NAME;
   if (service) (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
 }

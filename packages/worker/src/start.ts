@@ -37,6 +37,7 @@ import { appReadsPort, SiteChoice } from './listen/site-choice.ts';
 import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
+import { closeDebuggerAtExit, markHeapSnapshots } from './process/debugging.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { hideInstanceFromConfig } from './process/node-config.ts';
 import { findMissingInternals } from './process/node-internals.ts';
@@ -83,6 +84,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     stopper.standAside(signal);
     if (isFatal(signal)) writeCrashReport(1);
   });
+  closeDebuggerAtExit();
+  markHeapSnapshots(`${run.sockets}/${run.node}.heapsnapshot`);
   hideInstanceFromConfig();
   const orphaned = (): void => void stopper.stopAlone(orphanGraceMs);
   const control = await connectControl(run, views, orphaned).catch(endWithout);

@@ -34,6 +34,7 @@ export type HealthEvent =
       readonly incarnation: number;
       readonly isStopped: boolean;
       readonly inspected: boolean;
+      readonly writesSnapshot?: boolean;
     }
   /** The cluster was idle, so no heartbeats were due until now. */
   | { readonly kind: 'resume' }
@@ -44,6 +45,8 @@ export type HealthEvent =
 export type KillGuard =
   /** A debugger is open, so the loop may be paused at a breakpoint. */
   | 'inspector'
+  /** It is writing a heap snapshot, which blocks the loop. */
+  | 'snapshot'
   /** The machine seems slow: recently, several members were stopped at once or the supervisor itself was late. */
   | 'machine'
   /** Another member is being killed. */
@@ -89,6 +92,7 @@ interface WatchedMember {
   heardAtMs: number;
   isStopped: boolean;
   inspected: boolean;
+  writesSnapshot: boolean;
   suspicion: SilenceCause | null;
   sparedBy: KillGuard | null;
 }
@@ -169,6 +173,7 @@ export class HealthMachine {
       heardAtMs: nowMs,
       isStopped: false,
       inspected: false,
+      writesSnapshot: false,
       suspicion: null,
       sparedBy: null,
     });
@@ -182,17 +187,18 @@ export class HealthMachine {
   }
 
   #observe(
-    { node, incarnation, isStopped, inspected }: HealthEvent & { readonly kind: 'observed' },
+    { node, incarnation, isStopped, inspected, writesSnapshot = false }: HealthEvent & { readonly kind: 'observed' },
     nowMs: number,
   ): void {
     const member = this.#find(node, incarnation);
     if (member === null) return;
-    // The time in which a process was stopped does not count against its loop.
-    if (member.isStopped && !isStopped) member.heardAtMs = nowMs;
+    // The time in which a process was stopped or wrote a snapshot does not count against its loop.
+    if ((member.isStopped && !isStopped) || (member.writesSnapshot && !writesSnapshot)) member.heardAtMs = nowMs;
     // Nor does the time of a blocked loop shorten the wait for a stopped process.
     if (!member.isStopped && isStopped) member.heardAtMs = Math.max(member.heardAtMs, nowMs - suspectMs);
     member.isStopped = isStopped;
     member.inspected ||= inspected;
+    member.writesSnapshot = writesSnapshot;
   }
 
   #receive(beat: HealthEvent & { readonly kind: 'beat' }, nowMs: number): readonly HealthEffect[] {
@@ -200,6 +206,7 @@ export class HealthMachine {
     if (member === null) return [];
     member.heardAtMs = nowMs;
     member.isStopped = false;
+    member.writesSnapshot = false;
     member.inspected = beat.inspected;
     return suspectBy(member, null, nowMs);
   }
@@ -247,6 +254,7 @@ export class HealthMachine {
 
   #guardOf(member: WatchedMember, clock: SilenceCause, silentMs: number, nowMs: number): KillGuard | null {
     if (clock === 'loop' && member.inspected) return 'inspector';
+    if (clock === 'loop' && member.writesSnapshot) return 'snapshot';
     // The guard lasts a while, because the processes of a paused machine do not all resume at once.
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
     if (this.#killing !== null) return 'another';

@@ -113,6 +113,15 @@ export interface Death {
   readonly thrower?: RequestId;
 }
 
+/** The folder of the run directory that has a list of `LoadedFile` for each node. */
+export const loadedFilesName = 'loaded-files';
+
+/** A line of the list that a worker keeps for `--watch`. `isCompiled`: a loader such as tsx has changed the text before Node parsed it. */
+export interface LoadedFile {
+  readonly path: string;
+  readonly isCompiled: boolean;
+}
+
 /** The kind of process at a control link. `app` is a worker; a holder keeps the listening socket open. */
 export type ControlRole = 'app' | 'balancer' | 'holder' | 'command';
 

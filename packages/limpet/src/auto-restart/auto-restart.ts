@@ -24,14 +24,14 @@ export class AutoRestart {
 
   /** Applies the settings. If they have changed, the history of restarts is reset. */
   applySettings({ settings, origins }: Pick<ResolvedOptions, 'settings' | 'origins'>): void {
-    const { watch, watchIgnore, maxMemory, runDir } = settings;
+    const { watch, watchIgnore, maxMemory } = settings;
     const hasDrainTime = origins.drainTime !== 'default';
     const wanted = JSON.stringify([watch, watchIgnore, maxMemory, hasDrainTime]);
     if (wanted === this.#applied) return;
     this.#applied = wanted;
     this.#close();
     const [cluster, appFile, log] = [this.#cluster, this.#appFile, this.#log];
-    if (watch) this.#watch = new AppWatch({ cluster, appFile, ignored: [runDir, ...watchIgnore], hasDrainTime, log });
+    if (watch) this.#watch = new AppWatch({ cluster, appFile, settings, hasDrainTime, log });
     if (maxMemory === 0) return;
     const limit = new MemoryLimit(maxMemory);
     this.#timer = setInterval(() => this.#checkMemory(limit, formatSize(maxMemory)), sampleMs);

@@ -27,7 +27,7 @@ test('reports changed code once, also in a new folder, and ignores other files',
       told.push([...paths].map((path) => relative(folder, path)).sort());
       resolve(made);
     };
-    const made = new FileWatch({ folder, ignored, changed });
+    const made = new FileWatch({ folder, lists: join(folder, 'run/lists'), ignored, changed });
     write('node_modules/b/index.js', '.git/c.json', 'run/d.json', 'uploads/e.json', 'photo.png');
     write('lib/a.ts', 'pages/deep/new.js', '.env.local');
   });
@@ -44,6 +44,6 @@ test('finds syntax errors with their line in scripts, modules and JSON, and igno
   expect(await errorOf('a.mjs', "import 'node:fs';\nexport const a = ;\n")).toMatch(/^SyntaxError: .* \(line 2\)$/);
   expect(await errorOf('b.cjs', 'require("x")')).toBeNull();
   expect(await errorOf('c.json', '{"a":}')).toContain('SyntaxError');
-  expect(await errorOf('tsconfig.json', '{ // why\n}')).toBeNull();
+  expect(await errorOf('c.json', '\uFEFF{}\r\n')).toBeNull();
   expect(await errorOf('d.ts', 'const a: = 1')).toBeNull();
 });

@@ -1,10 +1,23 @@
-import { type FSWatcher, readdirSync, statSync, watch } from 'node:fs';
-import { basename, join, sep } from 'node:path';
+import {
+  type FSWatcher,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  type Stats,
+  statSync,
+  unwatchFile,
+  watch,
+  watchFile,
+} from 'node:fs';
+import { basename, dirname, join, relative, sep } from 'node:path';
+import type { LoadedFile } from '@limpet/core';
 
 /** Debounce time: editors write a file in several steps, and compilers write many files. */
 const quietMs = 200;
 /** The kernel limits watches per user, so a larger app is watched only in part. */
 const foldersMax = 2_000;
+/** Loaded files outside the tree are polled, because a build may delete their folder and make it again. */
+const pollMs = 200;
 
 const codePattern = /\.(?:[cm]?[jt]s|[jt]sx|json|node|wasm)$/;
 const settingsPattern = /^(?:\.env(?:\..+)?|limpet\.config\..+)$/;
@@ -12,24 +25,67 @@ const settingsPattern = /^(?:\.env(?:\..+)?|limpet\.config\..+)$/;
 /** Whether Limpet reads this file at start, rather than the app. */
 export const isSettings = (path: string): boolean => settingsPattern.test(basename(path));
 
+/** The files that a worker has listed so far. */
+export function readLoadedFiles(list: string): readonly LoadedFile[] {
+  try {
+    const lines = readFileSync(list, 'utf8').split('\n');
+    return lines.slice(0, -1).map((line) => JSON.parse(line));
+  } catch {
+    return [];
+  }
+}
+
 export interface FileWatchOptions {
   readonly folder: string;
+  /** The folder in which the workers list the files that they load. */
+  readonly lists: string;
   /** Absolute paths of files and folders. */
   readonly ignored: readonly string[];
   /** Called with all changed paths after `quietMs` without a change. */
   changed(paths: ReadonlySet<string>): void;
 }
 
-/** Watches a folder tree, except node_modules and hidden folders, with one kernel watch per folder. */
+/** Watches a folder tree, except node_modules and hidden folders, with one kernel watch per folder, and the files that workers load. */
 export class FileWatch {
   readonly #options: FileWatchOptions;
   readonly #watchers = new Map<string, FSWatcher>();
+  readonly #listWatcher: FSWatcher | null;
+  /** Every loaded file that is known, with its listener if it is polled. */
+  readonly #loaded = new Map<string, ((now: Stats) => void) | null>();
   #paths = new Set<string>();
   #timer: NodeJS.Timeout | null = null;
 
   constructor(options: FileWatchOptions) {
     this.#options = options;
     this.#watchFolder(options.folder);
+    this.#listWatcher = this.#watchLists(options.lists);
+  }
+
+  #watchLists(folder: string): FSWatcher | null {
+    const read = (name: string | null): void => {
+      for (const { path } of readLoadedFiles(join(folder, name ?? ''))) this.#watchLoaded(path);
+    };
+    try {
+      mkdirSync(folder, { recursive: true, mode: 0o700 });
+      for (const name of readdirSync(folder)) read(name);
+      return watch(folder, (_, name) => read(name)).on('error', () => {});
+    } catch {
+      // The run directory cannot be written, so no worker has a list.
+      return null;
+    }
+  }
+
+  #watchLoaded(path: string): void {
+    if (this.#loaded.has(path)) return;
+    this.#loaded.set(path, null);
+    if (this.#isIgnored(path) || (this.#watchers.has(dirname(path)) && codePattern.test(path))) return;
+    // What was written to a hidden folder since the start is a framework's own output, as in `.next`. Each restart would write it again.
+    const isHidden = /(?:^|\/)\.[^./][^/]*\//.test(relative(this.#options.folder, path));
+    if (isHidden && (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) > performance.timeOrigin) return;
+    // A deleted file counts when it is back.
+    const listener = (now: Stats): void => void (now.isFile() && this.#report(path));
+    this.#loaded.set(path, listener);
+    watchFile(path, { interval: pollMs }, listener);
   }
 
   get folders(): number {
@@ -83,7 +139,10 @@ export class FileWatch {
   }
 
   #addChange(path: string): void {
-    if (this.#isIgnored(path) || !(codePattern.test(path) || isSettings(path))) return;
+    if (!this.#isIgnored(path) && (codePattern.test(path) || isSettings(path))) this.#report(path);
+  }
+
+  #report(path: string): void {
     this.#paths.add(path);
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
@@ -96,5 +155,7 @@ export class FileWatch {
   close(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     for (const folder of [...this.#watchers.keys()]) this.#forget(folder);
+    this.#listWatcher?.close();
+    for (const [path, listener] of this.#loaded) if (listener !== null) unwatchFile(path, listener);
   }
 }

@@ -1,12 +1,14 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { dirname, extname, relative } from 'node:path';
+import { dirname, extname, join, relative } from 'node:path';
+import type { Settings } from '@limpet/config';
+import { loadedFilesName } from '@limpet/core';
 import type { Cluster } from '@limpet/supervisor';
 import { count, messageOf } from '../output/units.ts';
 import { findPackageFolder } from '../start/app-file.ts';
-import { FileWatch, isSettings } from './file-watch.ts';
+import { FileWatch, isSettings, readLoadedFiles } from './file-watch.ts';
 
-/** Maximum files listed and checked. A build changes hundreds, but its compiler has already checked them. */
+/** Maximum files checked. A build changes hundreds, but its compiler has already checked them. */
 const checkedMax = 50;
 
 /** The app's own package, also if the file is the command of a framework, such as `node_modules/.bin/next`. */
@@ -16,13 +18,29 @@ function packageFolderOf(file: string): string {
   return findPackageFolder(own) ?? own;
 }
 
+type WatchSettings = Pick<Settings, 'runDir' | 'watchIgnore'>;
+
+const listsOf = ({ runDir }: WatchSettings): string => join(runDir, loadedFilesName);
+
+const watchFiles = (
+  appFile: string,
+  settings: WatchSettings,
+  changed: (paths: ReadonlySet<string>) => void,
+): FileWatch =>
+  new FileWatch({
+    folder: packageFolderOf(appFile),
+    lists: listsOf(settings),
+    ignored: [settings.runDir, ...settings.watchIgnore],
+    changed,
+  });
+
 /** The time that running requests get after a change. With more, an open stream or a long poll would keep the old code running. */
 const drainMs = 100;
 
 export interface AppWatchOptions {
-  readonly cluster: Pick<Cluster, 'restart' | 'reload'>;
+  readonly cluster: Pick<Cluster, 'restart' | 'reload' | 'status'>;
   readonly appFile: string;
-  readonly ignored: readonly string[];
+  readonly settings: WatchSettings;
   /** The user has set `--drain-time`, which then applies to these restarts too. */
   readonly hasDrainTime: boolean;
   readonly log: (message: string) => void;
@@ -33,8 +51,6 @@ export class AppWatch {
   readonly #options: AppWatchOptions;
   readonly #folder: string;
   readonly #files: FileWatch;
-  /** Files that failed their last syntax check. */
-  #broken: ReadonlySet<string> = new Set();
   #last: Promise<void> = Promise.resolve();
 
   constructor(options: AppWatchOptions) {
@@ -43,10 +59,10 @@ export class AppWatch {
     const changed = (paths: ReadonlySet<string>): void => {
       this.#last = this.#last.then(() => this.#restart(paths));
     };
-    this.#files = new FileWatch({ folder: this.#folder, ignored: options.ignored, changed });
+    this.#files = watchFiles(options.appFile, options.settings, changed);
     const cut = options.hasDrainTime ? '' : `, and cuts requests that still run after ${drainMs} ms (--drain-time)`;
     options.log(
-      `watching ${this.#folder} (${count(this.#files.folders, 'folder')}): a change restarts the nodes one by one${cut}`,
+      `watching ${this.#folder} (${count(this.#files.folders, 'folder')}) and the files that the app loads: a change restarts the nodes one by one${cut}`,
     );
   }
 
@@ -55,14 +71,17 @@ export class AppWatch {
   }
 
   async #restart(paths: ReadonlySet<string>): Promise<void> {
-    const { cluster, hasDrainTime, log } = this.#options;
-    const checked = [...new Set([...this.#broken, ...paths])].slice(0, checkedMax);
+    const { cluster, settings, hasDrainTime, log } = this.#options;
+    // Node need not be able to parse a file for the browser, or one that a loader compiles.
+    const loaded = cluster.status().nodes.flatMap(({ id }) => readLoadedFiles(join(listsOf(settings), id)));
+    const parsed = new Set(loaded.filter(({ isCompiled }) => !isCompiled).map(({ path }) => path));
+    const checked = [...paths].filter((path) => parsed.has(path)).slice(0, checkedMax);
     const errors = await Promise.all(checked.map(findSyntaxError));
-    this.#broken = new Set(checked.filter((_, at) => errors[at] !== null));
-    const [first] = this.#broken;
-    if (first !== undefined) {
-      const why = errors[checked.indexOf(first)];
-      log(`${relative(this.#folder, first)} does not parse, so the nodes keep running the old code: ${why}`);
+    const at = errors.findIndex((error) => error !== null);
+    if (at >= 0) {
+      log(
+        `${relative(this.#folder, checked[at] ?? '')} does not parse, so the nodes keep running the old code: ${errors[at]}`,
+      );
       return;
     }
     try {
@@ -80,14 +99,14 @@ export class AppWatch {
 /** Watches the app's files from now on. `changed` resolves at the first change, or when `signal` aborts. */
 export function watchForChange(
   appFile: string,
-  ignored: readonly string[],
+  settings: WatchSettings,
   signal: AbortSignal,
 ): { readonly changed: Promise<void>; close(): void } {
   let onChange = (): void => {};
   const changed = new Promise<void>((resolve) => {
     onChange = resolve;
   });
-  const files = new FileWatch({ folder: packageFolderOf(appFile), ignored, changed: () => onChange() });
+  const files = watchFiles(appFile, settings, () => onChange());
   signal.addEventListener('abort', onChange);
   return {
     changed,
@@ -117,10 +136,9 @@ export async function findSyntaxError(file: string): Promise<string | null> {
 async function findJsonError(file: string): Promise<string | null> {
   const text = await readFile(file, 'utf8').catch(() => '{}');
   try {
-    JSON.parse(text);
+    JSON.parse(text.replace(/^\uFEFF/, ''));
     return null;
   } catch (error) {
-    // tsconfig and jsconfig files often contain comments, and apps do not load them.
-    return /^(?:ts|js)config/.test(file.split('/').at(-1) ?? '') ? null : String(error);
+    return String(error);
   }
 }

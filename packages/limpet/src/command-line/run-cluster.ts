@@ -161,8 +161,7 @@ export async function runCluster(
   /** As `node --watch` does, waits for a change when the app cannot start, and then tries again. */
   const startWhenFixed = async (appFile: string): Promise<Cluster | undefined> => {
     for (let isFirst = true; !stopping.signal.aborted; isFirst = false) {
-      const { runDir, watchIgnore } = wanted.settings;
-      const watch = watchForChange(appFile, [runDir, ...watchIgnore], stopping.signal);
+      const watch = watchForChange(appFile, wanted.settings, stopping.signal);
       try {
         if (!isFirst) wanted = await readAgain();
         return await start();

@@ -14,7 +14,7 @@ import {
 } from '../processes/death-watch.ts';
 import { describeOverdueEnd } from '../processes/failed-starts.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
-import { findRemedy } from '../processes/start-diagnosis.ts';
+import { findRemedy, formatDirectStart, killDaemons } from '../processes/start-diagnosis.ts';
 import type { WorkerEnd } from '../processes/workers.ts';
 import { removeSockets } from '../run-directory/run-directory.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
@@ -58,12 +58,27 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
   worker.deathReport.resolve(null);
   removeSocketsOf(cluster, observed.death);
   workers.detach(worker);
+  refuseDaemon(cluster, worker, status);
   onNodeDown(cluster, slot, worker);
   workers.advance();
   if ((worker.leaving && worker.downMs === 0) || !desired.wants(slot.id)) {
     slot.reason = null;
     if (desired.wants(slot.id)) workers.start(slot);
   } else restartNode(cluster, slot, worker, explainFailure(cluster, worker, observed));
+}
+
+/** A start script that has put its server into the background would do so again, and each of these servers would want the port. */
+function refuseDaemon({ workers, port }: ClusterContext, worker: WorkerProcess, status: ExitStatus): void {
+  const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.leaving;
+  if (worker.readyAt !== null || !(hasFinished || worker.isHopeless)) return;
+  const daemon = killDaemons(worker.running.entry, port.number);
+  if (daemon === undefined || !hasFinished) return;
+  worker.isHopeless = true;
+  worker.failure ??= 'it has started a daemon and exited, but the server has to stay in the foreground';
+  // The command line may contain secrets, so it goes to the log and not into the status.
+  workers.warnOnce(
+    `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off, or start its server directly: ${formatDirectStart(daemon)}`,
+  );
 }
 
 function describeDeath(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): ObservedDeath {

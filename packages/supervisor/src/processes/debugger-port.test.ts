@@ -1,7 +1,10 @@
 import { once } from 'node:events';
-import { createServer } from 'node:net';
-import { expect, test } from 'vitest';
-import { inodesOf, isListening } from './health-monitor.ts';
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { findActivity, inodesOf } from './blocked-worker.ts';
 
 const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:240D 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 57341 1 0000000000000000 100
@@ -21,7 +24,21 @@ test('sees a port of this process only while it listens', async () => {
   await once(server, 'listening');
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;
-  expect(await isListening(process.pid, port)).toBe(true);
+  expect(await findActivity(process.pid, port)).toBe('debugger open');
+  const client = connect(port, '127.0.0.1');
+  const [accepted] = await once(server, 'connection');
+  expect(await findActivity(process.pid, port)).toBe('debugger attached');
+  for (const socket of [client, accepted]) socket.destroy();
   await new Promise((resolve) => server.close(resolve));
-  expect(await isListening(process.pid, port)).toBe(false);
+  expect(await findActivity(process.pid, port)).toBeNull();
+});
+
+test('sees a heap snapshot that is being written, and not one that is being read', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const activityWith = (flags: string) => {
+    const fd = openSync(join(folder, 'Heap.1.heapsnapshot'), flags);
+    return findActivity(process.pid, 0).finally(() => closeSync(fd));
+  };
+  expect([await activityWith('w'), await activityWith('r')]).toEqual(['snapshot', null]);
 });

@@ -1,4 +1,3 @@
-import { readdir, readFile, readlink } from 'node:fs/promises';
 import { hasSessionLog } from '@limpet/config';
 import {
   beatMs,
@@ -14,6 +13,7 @@ import {
 import { idleTurnMs } from '@limpet/transport';
 import type { ControlPeer } from '../base/control-server.ts';
 import { isStopped } from '../base/proc.ts';
+import { type Activity, findActivity } from './blocked-worker.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import type { WorkerProcess } from './slot.ts';
 import type { Workers } from './workers.ts';
@@ -32,6 +32,8 @@ export class HealthMonitor {
   #ring: readonly NodeId[] = [];
   /** When each process may be inspected again. */
   readonly #observeAt = new WeakMap<WorkerProcess, number>();
+  /** What each process did when it was last inspected. */
+  readonly #activities = new WeakMap<WorkerProcess, Activity | null>();
 
   constructor(environment: ProcessEnvironment, workers: Workers) {
     const { options } = environment;
@@ -74,8 +76,11 @@ export class HealthMonitor {
     const { pid } = worker.running;
     const stopped = await isStopped(pid);
     // Reading the socket table is slow on a busy machine, and a debugger does not protect a stopped process.
-    const inspected = !stopped && (await isListening(pid, worker.debuggerPort ?? debuggerPortDefault));
-    this.step({ kind: 'observed', node, incarnation, isStopped: stopped, inspected });
+    const activity = stopped ? null : await findActivity(pid, worker.debuggerPort ?? debuggerPortDefault);
+    this.#activities.set(worker, activity);
+    const writesSnapshot = activity === 'snapshot';
+    const inspected = activity !== null && !writesSnapshot;
+    this.step({ kind: 'observed', node, incarnation, isStopped: stopped, inspected, writesSnapshot });
     this.#observeAt.set(worker, performance.now() + observeMs);
   }
 
@@ -97,8 +102,29 @@ export class HealthMonitor {
   /** For an operator's restart, which a hung worker cannot take part in. A worker that has been silent only briefly may still recover. */
   killIfHung(worker: WorkerProcess): void {
     const suspect = this.#machine.suspects(performance.now()).find(({ node }) => node === worker.slot.id);
+    if (suspect !== undefined && this.#describeActivity(suspect) !== null) return;
     if (suspect !== undefined && suspect.silentMs >= confirmMs && worker.hung === null)
       this.#kill({ ...suspect, kind: 'kill' }, 'a restart has to replace it');
+  }
+
+  /** Kills the workers that are due for these restarts and wait at a breakpoint, where they cannot end by themselves. That is no crash. */
+  killDebugged(restarts: readonly { readonly node: NodeId; readonly incarnation: number }[]): void {
+    for (const suspect of this.#machine.suspects(performance.now())) {
+      const worker = this.#workers.find(suspect.node, suspect.incarnation);
+      if (worker === null || worker.signalAt !== null || this.#activities.get(worker) !== 'debugger attached') continue;
+      if (!restarts.some(({ node, incarnation }) => this.#workers.find(node, incarnation) === worker)) continue;
+      worker.signalAt = performance.now();
+      this.#report({ ...suspect, kind: 'kill' }, `${suspect.node} waits in the debugger, so the restart kills it`);
+      worker.running.kill('SIGKILL');
+    }
+  }
+
+  /** What a silent worker does if it is known not to hang, for people; otherwise null. */
+  #describeActivity({ node, incarnation }: Pick<HealthEffect, 'node' | 'incarnation'>): string | null {
+    const worker = this.#workers.find(node, incarnation);
+    const activity = worker && this.#activities.get(worker);
+    if (activity === 'snapshot') return 'writes a heap snapshot';
+    return activity === 'debugger attached' ? 'waits in the debugger' : null;
   }
 
   #kill(effect: HealthEffect & { readonly kind: 'kill' }, rule: string): void {
@@ -126,20 +152,25 @@ export class HealthMonitor {
   suspicionOf(node: NodeId): string | null {
     const suspect = this.#machine.suspects(performance.now()).find((other) => other.node === node);
     if (suspect === undefined) return null;
+    const activity = this.#describeActivity(suspect);
+    if (activity !== null && !suspect.inspected) return `it ${activity}`;
     return `${silence(suspect.clock, suspect.silentMs)}${suspect.inspected ? ', a debugger is open' : ''}`;
   }
 
   #perform(effect: HealthEffect): void {
     const { node } = effect;
+    const activity = this.#describeActivity(effect);
     switch (effect.kind) {
       case 'suspect':
         this.#report(
           effect,
-          `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}${this.#describeOutage(node)}`,
+          activity !== null
+            ? `${node} ${activity}. Its users wait, and it gets no new sessions until it goes on`
+            : `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}${this.#describeOutage(node)}`,
         );
         return;
       case 'cleared':
-        this.#report(effect, `${node} is healthy again`);
+        this.#report(effect, `${node} ${activity === null ? 'is healthy' : 'serves'} again`);
         return;
       case 'spared':
         this.#report(
@@ -182,45 +213,9 @@ const lastRemedy = '. Limpet kills the only node if you start it with --hang-tim
 
 const guards: { readonly [guard in KillGuard]: string } = {
   inspector: 'a debugger is open',
+  snapshot: 'it writes a heap snapshot',
   machine: 'several nodes were silent at once, so the machine is slow',
   another: 'another node is being killed',
   last: 'there is no other node',
   custody: 'its sessions have no buddy and would end with it',
 };
-
-/** State of a listenState socket in /proc/net/tcp. */
-const listenState = '0A';
-
-/**
- * Whether the process listens on the TCP port. SIGUSR1 opens the inspector even while the app's loop is blocked, and
- * then no JavaScript of that loop can say so; the kernel can. False where there is no /proc.
- */
-export async function isListening(pid: number, port: number): Promise<boolean> {
-  try {
-    const inodes = new Set<string>();
-    for (const table of ['tcp', 'tcp6']) {
-      for (const inode of inodesOf(await readFile(`/proc/${pid}/net/${table}`, 'latin1').catch(() => ''), port)) {
-        inodes.add(`socket:[${inode}]`);
-      }
-    }
-    if (inodes.size === 0) return false;
-    for (const fd of await readdir(`/proc/${pid}/fd`)) {
-      const target = await readlink(`/proc/${pid}/fd/${fd}`).catch(() => '');
-      if (inodes.has(target)) return true;
-    }
-    return false;
-  } catch {
-    return false;
-  }
-}
-
-/** The sockets of any process that listen on the port: fields 2 (address:port in hex), 4 (state) and 10 (inode). */
-export function inodesOf(table: string, port: number): readonly string[] {
-  const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  return table.split('\n').flatMap((line) => {
-    const fields = line.trim().split(/\s+/);
-    return fields[3] === listenState && fields[1]?.endsWith(suffix) === true && fields[9] !== undefined
-      ? [fields[9]]
-      : [];
-  });
-}

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { headBytesCeiling, nodeIndexOf, release } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
@@ -81,6 +82,7 @@ export function workerLaunch(
         flags: [...before, ...after],
         compileCache: environment.run.compileCache,
         runDir: environment.run.path,
+        ...(environment.options.watch && { loadedFiles: join(environment.run.loadedFiles, slot.id) }),
       }),
     },
     logFd: slot.output.fd,

@@ -30,9 +30,9 @@ export class RunningChild {
     table.add(this.entry);
     watch.onDeath = (status) => {
       this.#status = status;
-      // Kills the children that the process has left in its process group.
-      sendSignal(-entry.pid, 'SIGKILL');
       this.#listener(status);
+      // Kills the children that the process has left in its process group, after the listener has had a chance to see them.
+      sendSignal(-entry.pid, 'SIGKILL');
       for (const [pid, startTime] of this.#tied) if (startTimeOf(pid) === startTime) sendSignal(-pid, 'SIGKILL');
       // Deferred, so that the view without this process is sent before the process table is written.
       setImmediate(() => {

@@ -4,10 +4,14 @@ import { existsSync, readlinkSync } from 'node:fs';
 import { basename, relative } from 'node:path';
 import { printable } from '@limpet/core';
 import { attempt, namesIn, readText } from '../base/files.ts';
-import { allPids, parseSessionOf } from '../base/proc.ts';
+import { allPids, parseSessionOf, sendSignal, startTimeOf } from '../base/proc.ts';
+import { identityOf } from '../run-directory/find-orphans.ts';
+import type { ProcessEntry } from '../run-directory/process-table.ts';
 
-/** A process that a worker has started, and that listens on TCP ports. */
-export interface ListeningChild {
+/** A process that a worker has started. */
+export interface WorkerChild {
+  readonly pid: number;
+  /** The TCP ports on which it listens. */
   readonly ports: readonly number[];
   readonly program: string;
   /** Its command line. A process that sets its title overwrites it. */
@@ -18,27 +22,54 @@ export interface ListeningChild {
 
 export const hasProc = (): boolean => existsSync('/proc/self/stat');
 
-/** A worker leads a session, so its descendants are found even if their parent has ended. Finds nothing without /proc. */
-export function findListeningChildren(worker: number): readonly ListeningChild[] {
-  const children = allPids().filter(
-    (pid) => pid !== worker && parseSessionOf(readText(`/proc/${pid}/stat`)) === worker,
-  );
+/** Whether a process has the variables that a worker passes on to its children, and is no process of a cluster itself. */
+function hasVariables(pid: number, node: string, port: number): boolean {
+  const variables = readText(`/proc/${pid}/environ`).split('\0');
+  if (!variables.includes(`LIMPET_NODE=${node}`) || !variables.includes(`PORT=${port}`)) return false;
+  // A cluster in a container may have the same port.
+  const networkOf = (who: number): string => attempt(() => readlinkSync(`/proc/${who}/ns/net`), '');
+  return networkOf(pid) === networkOf(process.pid) && identityOf(pid) === null;
+}
+
+/**
+ * The living descendants of a worker, even if their parent has ended. The worker leads a session, and a daemon that has left that session
+ * still has its variables. `port`: the public one. Finds nothing without /proc.
+ */
+export function findChildren(
+  worker: Pick<ProcessEntry, 'pid' | 'name' | 'startTime'>,
+  port: number,
+): readonly WorkerChild[] {
+  const children = allPids().filter((pid) => {
+    if (pid === worker.pid || !(Number(startTimeOf(pid) ?? Number.NaN) >= Number(worker.startTime ?? Number.NaN)))
+      return false;
+    return parseSessionOf(readText(`/proc/${pid}/stat`)) === worker.pid || hasVariables(pid, worker.name, port);
+  });
   if (children.length === 0) return [];
   const listening = readListeningSockets();
-  return children.flatMap((pid) => {
-    const ports = namesIn(`/proc/${pid}/fd`).flatMap(
+  return children.map((pid) => ({
+    pid,
+    ports: namesIn(`/proc/${pid}/fd`).flatMap(
       (fd) => listening.get(attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), '')) ?? [],
-    );
-    const program = attempt(() => readlinkSync(`/proc/${pid}/exe`), '');
-    const cwd = attempt(() => readlinkSync(`/proc/${pid}/cwd`), '.');
-    return ports.length === 0
-      ? []
-      : [{ ports, program, cwd, argv: readText(`/proc/${pid}/cmdline`).split('\0').filter(Boolean) }];
-  });
+    ),
+    program: attempt(() => readlinkSync(`/proc/${pid}/exe`), ''),
+    cwd: attempt(() => readlinkSync(`/proc/${pid}/cwd`), '.'),
+    argv: readText(`/proc/${pid}/cmdline`).split('\0').filter(Boolean),
+  }));
+}
+
+/**
+ * Call when a worker that never listened has exited with 0, or was killed as a launcher. Kills the servers that it has left behind, so that
+ * none keeps the port, and returns one of them.
+ */
+export function killDaemons(worker: Parameters<typeof findChildren>[0], port: number): WorkerChild | undefined {
+  const daemons = findChildren(worker, port).filter((child) => mayBeServer(child) || child.ports.includes(port));
+  // The group has the children that a daemon starts meanwhile.
+  for (const { pid } of daemons) for (const target of [-pid, pid]) sendSignal(target, 'SIGKILL');
+  return daemons.at(-1);
 }
 
 /** A database or a browser that an app starts is certainly not its server. */
-export const mayBeServer = ({ program }: ListeningChild): boolean => isNode(program);
+export const mayBeServer = ({ program }: WorkerChild): boolean => isNode(program);
 
 const isNode = (program: string): boolean => program === process.execPath || basename(program).startsWith('node');
 
@@ -52,7 +83,7 @@ function readListeningSockets(): ReadonlyMap<string, number> {
 
 /** The `limpet start` that runs the child's program directly, in the child's folder. `from`: the folder in which the user works. */
 export function formatDirectStart(
-  { argv: [program = '', ...args], cwd }: Pick<ListeningChild, 'argv' | 'cwd'>,
+  { argv: [program = '', ...args], cwd }: Pick<WorkerChild, 'argv' | 'cwd'>,
   from = process.cwd(),
 ): string {
   const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`);

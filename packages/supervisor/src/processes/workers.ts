@@ -9,7 +9,7 @@ import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStar
 import { workerLaunch } from './launch-specs.ts';
 import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
-import { findListeningChildren, formatDirectStart, hasProc, mayBeServer } from './start-diagnosis.ts';
+import { findChildren, formatDirectStart, hasProc, mayBeServer } from './start-diagnosis.ts';
 import { StartOutput } from './start-output.ts';
 
 /** Delays a restart so that the survivors take over first: starting Node costs a third of a second of CPU time. */
@@ -346,7 +346,7 @@ export class Workers {
       this.warnOnce(
         'the app does not listen yet. If it is a launcher whose child process serves, start that program directly',
       );
-    const children = findListeningChildren(running.pid);
+    const children = findChildren(running.entry, this.#publicPort).filter(({ ports }) => ports.length > 0);
     const server = children.find(({ ports }) => ports.includes(this.#publicPort));
     const other = children.find(mayBeServer);
     if (server === undefined) {

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { findOtherRelease, LimpetError, release } from '@limpet/core';
+import { findOtherRelease, LimpetError, loadedFilesName, release } from '@limpet/core';
 import { isOtherFolder, readJson, reasonOf, replaceFile } from '../base/files.ts';
 
 /** Socket paths above this many bytes are cut silently by some Node versions. */
@@ -49,6 +49,7 @@ export interface RunDirectory {
   readonly adminToken: string;
   /** The folder in which the workers' Node keeps compiled modules. */
   readonly compileCache: string;
+  readonly loadedFiles: string;
 }
 
 /**
@@ -90,6 +91,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     appSecrets: at('app-secrets.json'),
     appPorts: at('app-ports.json'),
     compileCache: at('compile-cache'),
+    loadedFiles: at(loadedFilesName),
     adminToken: at('admin-token'),
   };
 }

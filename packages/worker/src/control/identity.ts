@@ -11,6 +11,8 @@ export interface WorkerIdentity {
   /** The folder for Node's compile cache. */
   readonly compileCache?: string;
   readonly runDir?: string;
+  /** With `--watch`: where to list the files that the app loads. */
+  readonly loadedFiles?: string;
 }
 
 const variable = 'LIMPET_RUN';
@@ -32,7 +34,7 @@ export function consumeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
 function parseRun(text: string): WorkerIdentity | 'other' | null {
   const found: unknown = parseJson(text);
   if (typeof found !== 'object' || found === null) return null;
-  const { role, name, incarnation, sockets, flags, compileCache, runDir } = found as {
+  const { role, name, incarnation, sockets, flags, compileCache, runDir, loadedFiles } = found as {
     readonly [key: string]: unknown;
   };
   if (role !== 'worker') return 'other';
@@ -46,6 +48,7 @@ function parseRun(text: string): WorkerIdentity | 'other' | null {
     flags: Array.isArray(flags) ? flags.map(String) : [],
     ...(typeof compileCache === 'string' && { compileCache }),
     ...(typeof runDir === 'string' && { runDir }),
+    ...(typeof loadedFiles === 'string' && { loadedFiles }),
   };
 }
 

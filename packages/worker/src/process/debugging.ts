@@ -1,0 +1,36 @@
+import { closeSync, openSync, rmSync } from 'node:fs';
+import { close, url } from 'node:inspector';
+import { syncBuiltinESMExports } from 'node:module';
+import v8 from 'node:v8';
+
+/** An exiting process would wait until its debugger disconnects, and meanwhile look hung and hold up its successor. */
+export function closeDebuggerAtExit(): void {
+  process.on('exit', () => url() !== undefined && close());
+}
+
+/**
+ * The supervisor knows a heap snapshot by its open `.heapsnapshot` file. These two functions may write to another name or to a stream, so
+ * they keep `marker` open while they block.
+ */
+export function markHeapSnapshots(marker: string): void {
+  for (const name of ['writeHeapSnapshot', 'getHeapSnapshot'] as const) {
+    const marked = new Proxy(v8[name], {
+      apply(target, self, args) {
+        let fd: number | undefined;
+        try {
+          fd = openSync(marker, 'w', 0o600);
+          rmSync(marker);
+        } catch {
+          // The snapshot is taken all the same.
+        }
+        try {
+          return Reflect.apply(target, self, args);
+        } finally {
+          if (fd !== undefined) closeSync(fd);
+        }
+      },
+    });
+    Reflect.set(v8, name, marked);
+  }
+  syncBuiltinESMExports();
+}

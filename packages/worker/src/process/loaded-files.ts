@@ -1,0 +1,49 @@
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { Session } from 'node:inspector';
+import Module from 'node:module';
+import { dirname, isAbsolute } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { LoadedFile } from '@limpet/core';
+
+/**
+ * For `--watch`: writes a line to `list` for each file that the app loads, except those in node_modules. It is a file and no message, so
+ * that it is complete after a start that has failed. Node 20 has no hook for ES modules but a loader thread, so the inspector names them.
+ */
+export function listLoadedFiles(list: string): void {
+  const ownFolder = `${dirname(fileURLToPath(import.meta.url))}/`;
+  const seen = new Set<string>();
+  /** `length`: of the source that V8 has got, or null if Node reads the file itself. */
+  const add = (url: string, length: number | null): void => {
+    try {
+      const path = url.startsWith('file:') ? fileURLToPath(url) : url;
+      if (!isAbsolute(path) || path.includes('/node_modules/') || path.startsWith(ownFolder) || seen.has(path)) return;
+      seen.add(path);
+      const text = readFileSync(path, 'utf8');
+      const isCompiled = length !== null && length !== text.length && length !== text.replace(/^\uFEFF/, '').length;
+      appendFileSync(list, `${JSON.stringify({ path, isCompiled } satisfies LoadedFile)}\n`);
+    } catch {
+      // Not every script is a file, and a full disk must not stop the app.
+    }
+  };
+  try {
+    mkdirSync(dirname(list), { recursive: true, mode: 0o700 });
+    writeFileSync(list, '', { mode: 0o600 });
+  } catch {
+    return;
+  }
+  const session = new Session();
+  session.on('Debugger.scriptParsed', ({ params }) => add(params.url, params.length ?? 0));
+  session.on('Debugger.scriptFailedToParse', ({ params }) => add(params.url, params.length ?? 0));
+  session.connect();
+  session.post('Debugger.enable');
+  // Nobody would resume this session at a `debugger` statement.
+  session.post('Debugger.setSkipAllPauses', { skip: true });
+  // JSON and addons are no scripts. Node puts them into the cache of `require`, also for `import`.
+  const cached = Module as unknown as { _cache: object };
+  cached._cache = new Proxy(cached._cache, {
+    set(cache, path, module) {
+      if (/\.(?:json|node)$/.test(String(path))) add(String(path), null);
+      return Reflect.set(cache, path, module);
+    },
+  });
+}
