@@ -1,8 +1,11 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { reservePort } from '../../packages/session/testing/ports.ts';
-import { Client } from '../support/client.ts';
-import { type LogLine, type SpawnedCluster, startCluster } from '../support/cluster.ts';
+import { Client, fetchOnce } from '../support/client.ts';
+import { type LogLine, type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const changes = (cluster: SpawnedCluster, change: string, node: string): readonly LogLine[] =>
@@ -87,3 +90,42 @@ test('SIGUSR1 opens the debugger of a worker whose loop is blocked already: it i
   const status = await cluster.settled();
   expect(status.nodes.find(({ id }) => id === node)?.pid).toBe(pid);
 });
+
+test.each([1, 2])(
+  'replaces %i nodes with a debugger attached, also at a breakpoint, and speaks of no hang',
+  async (nodes) => {
+    const folder = temporaryFolder();
+    const save = (word: string): void =>
+      writeFileSync(
+        join(folder, 'app.cjs'),
+        `require('http').createServer((_, res) => { debugger; res.end('${word}'); }).listen(0);`,
+      );
+    save('first');
+    const cluster = await startCluster({
+      folder,
+      app: 'app.cjs',
+      nodes,
+      flags: ['--watch', '--node-args', '--inspect=127.0.0.1:0'],
+    });
+    expect((await fetchOnce(cluster.url)).body).toBe('first');
+    let url: string | undefined;
+    const replace = async (act: () => unknown, { isPaused }: { readonly isPaused: boolean }): Promise<void> => {
+      await waitUntil(() => inspectorOf(cluster, 'n1') !== url);
+      url = inspectorOf(cluster, 'n1');
+      const person = new Debugger(url ?? '');
+      await person.send('Debugger.enable');
+      if (isPaused) await person.send('Debugger.pause').then(() => person.heard('Debugger.paused'));
+      const restarted = (): number => cluster.events.filter(({ change }) => change === 'restarted').length;
+      const before = restarted();
+      await act();
+      await waitUntil(() => restarted() === before + nodes);
+    };
+    await replace(() => save('second'), { isPaused: false });
+    expect(cluster.events.filter(({ event }) => event === 'died')).toEqual([]);
+    await replace(() => save('third'), { isPaused: true });
+    await replace(() => operate(cluster, 'restart', '--rolling'), { isPaused: true });
+    expect((await fetchOnce(cluster.url)).body).toBe('third');
+    expect(cluster.output()).toContain('n1 waits in the debugger');
+    expect(cluster.output()).not.toMatch(/hanging|n1 is suspect|limpet restart n1/);
+  },
+);

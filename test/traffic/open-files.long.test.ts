@@ -5,7 +5,7 @@ import { Client, fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-/** Processes that may open 400 files each: half of them for clients, 72 for connections to nodes. */
+/** Processes that may open 400 files each: 136 for clients, and as many for connections to nodes. */
 const filesMax = 400;
 const app = fileURLToPath(new URL('../fixtures/faulty-app.mjs', import.meta.url));
 
@@ -54,7 +54,7 @@ async function open(
 
 test('open files: fewer than --connections needs: the start says how many are taken, and by which limit', () => {
   const said = cluster.events.filter(({ event }) => event === 'warning').map(({ message }) => message);
-  expect(said).toEqual([expect.stringMatching(/takes 200 connections .*--connections.* 400 files .*ulimit -n/)]);
+  expect(said).toEqual([expect.stringMatching(/takes 136 connections .*--connections.* 400 files .*ulimit -n/)]);
 });
 
 test('open files: an app has opened all it may for two seconds: its node lives, and its sessions are there', async () => {
@@ -71,36 +71,44 @@ test('open files: more clients than fit: as many as fit are served, the others t
   const { lines } = await open(300, '/');
   await waitUntil(() => lines.length === 300);
   const served = lines.filter((line) => line.endsWith(' 200 OK')).length;
-  expect([served, new Set(lines).size, deaths()]).toEqual([200, 2, []]);
+  expect([served, new Set(lines).size, deaths()]).toEqual([136, 2, []]);
 });
 
-test('open files: event streams hold all connections to nodes: a page waits for one, and comes when a stream ends', async () => {
-  const { sockets, lines } = await open(72, '/events');
-  await waitUntil(() => lines.length === 72);
-  expect(new Set(lines)).toEqual(new Set(['HTTP/1.1 200 OK']));
-  await waitUntil(() => cluster.output().includes('nearly used up'));
-  const page = await open(1, '/');
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  expect(page.lines).toEqual([]);
-  sockets[0]?.destroy();
-  await waitUntil(() => page.lines.length === 1);
-  expect([page.lines, deaths()]).toEqual([['HTTP/1.1 200 OK'], []]);
-});
+const upgrade =
+  'Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n';
+
+test.each([
+  ['an event stream', '/events', '', 'HTTP/1.1 200 OK'],
+  ['a WebSocket', '/accepted', upgrade, 'HTTP/1.1 101 Switching Protocols'],
+])(
+  'open files: each of the announced connections can have %s, and one more is refused',
+  async (_, path, headers, line) => {
+    const { lines } = await open(136, path, headers);
+    await waitUntil(() => lines.length === 136);
+    expect(new Set(lines)).toEqual(new Set([line]));
+    await waitUntil(() => cluster.output().includes('nearly used up'));
+    expect([(await fetchOnce(cluster.url)).status, deaths()]).toEqual([503, []]);
+  },
+);
 
 test('WebSockets that the app refuses, with an answer that is never whole: their connections come free when the clients leave', async () => {
-  const key = 'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n';
-  const { sockets, lines } = await open(72, '/short', `Connection: Upgrade\r\nUpgrade: websocket\r\n${key}`);
-  await waitUntil(() => lines.length === 72);
+  const { lines } = await open(136, '/short', upgrade);
+  await waitUntil(() => lines.length === 136);
   expect(lines.filter((line) => line !== 'HTTP/1.1 401 Unauthorized')).toEqual([]);
-  for (const socket of sockets) socket.destroy();
-  expect((await fetchOnce(cluster.url)).body).toBe('page');
+  await closeAll();
+  const streams = await open(100, '/events');
+  await waitUntil(() => streams.lines.length === 100);
+  expect(new Set(streams.lines)).toEqual(new Set(['HTTP/1.1 200 OK']));
 });
 
 test('answers shorter than their Content-Length, more than there are connections to nodes: each is refused, and a page is served', async () => {
-  const responses = await Promise.all(
-    Array.from({ length: 100 }, () => fetchOnce(new URL('/short', cluster.url), { method: 'POST' })),
-  );
+  // More clients than fit are refused, and ask again.
+  const ask = async () => {
+    const response = await fetchOnce(new URL('/short', cluster.url), { method: 'POST' });
+    return response.status !== 503 && response;
+  };
+  const responses = await Promise.all(Array.from({ length: 150 }, () => waitUntil(ask)));
   expect(new Set(responses.map(({ status, outcome }) => `${status} ${outcome}`))).toEqual(new Set(['502 executed']));
-  expect((await fetchOnce(cluster.url)).body).toBe('page');
+  await waitUntil(async () => (await fetchOnce(cluster.url)).body === 'page');
   expect(cluster.output()).toContain('84 bytes before its Content-Length');
 });

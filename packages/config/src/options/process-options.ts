@@ -8,7 +8,7 @@ export const lifecycleOptions = {
     byDefault: 'false',
     takes: 'now',
     means:
-      "Restarts the nodes when a file of the app changes. They restart one at a time, and sessions are kept. Limpet watches the code, JSON and .env files of the app's package, except in node_modules, the run directory and hidden paths. If a changed file has a syntax error, nothing is restarted. Unless you set --drain-time, running requests get 100 ms.",
+      "Restarts the nodes when a file of the app changes. They restart one at a time, and sessions are kept. Limpet watches the code, JSON and .env files of the app's package, and other files that the app loads, except in node_modules. If a loaded file is saved with a syntax error, nothing is restarted. Unless you set --drain-time, running requests get 100 ms.",
     effect: 'Use it in development. With one node, requests wait while it restarts.',
   },
   watchIgnore: {

@@ -25,6 +25,7 @@ interface Trouble {
   readonly stopped?: readonly NodeId[];
   readonly blocked?: readonly NodeId[];
   readonly inspected?: readonly NodeId[];
+  readonly writesSnapshot?: boolean;
 }
 
 /** Simulates members with punctual heartbeats by default, and records effects as lines like `3.0 s kill n1 process`. */
@@ -57,8 +58,9 @@ class Story {
       }
       for (const { node, incarnation } of this.machine.silent(this.nowMs)) {
         const isStopped = trouble.stopped?.includes(node) ?? false;
+        const { writesSnapshot = false } = trouble;
         const inspected = trouble.inspected?.includes(node) ?? false;
-        this.machine.step({ kind: 'observed', node, incarnation, isStopped, inspected }, this.nowMs);
+        this.machine.step({ kind: 'observed', node, incarnation, isStopped, inspected, writesSnapshot }, this.nowMs);
       }
       this.#say(this.machine.step({ kind: 'tick', lagMs: 0 }, this.nowMs));
     }
@@ -299,3 +301,12 @@ test.each([
     expect(machine.step({ kind: 'tick', lagMs: 0 }, 6_000).at(-1)?.kind).toBe(kind);
   },
 );
+
+test('spares a worker that writes a heap snapshot, and gives it the whole time again afterwards', () => {
+  const story = new Story([n1, n2], 5_000).pass(20_000, { blocked: [n1], writesSnapshot: true });
+  const kills = (): readonly string[] => story.lines.filter((line) => line.includes('kill'));
+  story.pass(4_000, { blocked: [n1] });
+  expect(kills()).toEqual([]);
+  story.pass(2_000, { blocked: [n1] });
+  expect(kills()).toEqual(['25.1 s kill n1 loop']);
+});

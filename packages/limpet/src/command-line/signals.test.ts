@@ -21,3 +21,9 @@ test('treats SIGHUP as a hang-up with a terminal, and as a reload without one', 
   expect(new SignalRules(true).step('SIGHUP', 0).kind).toBe('drain');
   expect(new SignalRules(false).step('SIGHUP', 0).kind).toBe('reload');
 });
+
+test('reopens the logs at SIGUSR1 and SIGUSR2, and drains at a later SIGQUIT', () => {
+  const rules = new SignalRules(false);
+  const kinds = (['SIGUSR1', 'SIGUSR2', 'SIGQUIT'] as const).map((signal) => rules.step(signal, 0).kind);
+  expect(kinds).toEqual(['reopen', 'reopen', 'drain']);
+});

@@ -6,6 +6,7 @@ import {
   fstatSync,
   mkdtempSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -172,6 +173,40 @@ describe('output', () => {
     await vi.waitFor(() => expect(statSync(path).size).toBe(0));
     file.close();
     expect(lines).toHaveLength(1_024);
+  });
+
+  test('emits nothing while its receiver is behind, not even at a rotation, and then every line in order', async () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const follower = new OutputFollower();
+    onTestFinished(() => follower.close());
+    let isBehind = true;
+    follower.paceBy(() => isBehind);
+    follower.add(new OutputFile(path, (line) => lines.push(line), { bytesMax: 1024 ** 2 }));
+    const written = Array.from({ length: 2_000 }, (_, at) => String(at).padEnd(1_000));
+    appendFileSync(path, `${written.join('\n')}\n`);
+    await expect.poll(() => statSync(path).size).toBe(0);
+    appendFileSync(path, 'after\n');
+    expect(lines).toHaveLength(0);
+    isBehind = false;
+    await expect.poll(() => lines.at(-1)).toBe('after');
+    expect(lines).toEqual([...written, 'after']);
+  });
+
+  test('goes on in the file that logrotate has created, and leaves the moved file its older lines', () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line));
+    const writer = file.fd;
+    writeSync(writer, 'old\n');
+    renameSync(path, `${path}.1`);
+    writeFileSync(path, '');
+    file.renew();
+    writeSync(writer, 'new\n');
+    file.finish();
+    file.close();
+    expect(lines).toEqual(['old', 'new']);
+    expect([`${path}.1`, path].map((one) => readFileSync(one, 'utf8'))).toEqual(['old\n', 'new\n']);
   });
 
   test('says once that output is lost on a full volume', () => {

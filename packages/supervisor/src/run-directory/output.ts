@@ -88,7 +88,7 @@ export class OutputFile {
     const { ino, nlink } = fstatSync(this.fd);
     if (statSync(this.path, { throwIfNoEntry: false })?.ino === ino) return;
     const fd = openSync(this.path, 'a+', 0o600);
-    this.#read(all);
+    if (nlink > 0 || this.#copy !== null) this.#read(all);
     const lines = new LineReader(this.fd, this.#lines.position, (line) => writeLog(this.fd, `${line}\n`));
     this.#former = [...this.#former, { fd: this.fd, lines, keptBytes: nlink === 0 ? 0 : lines.position }];
     this.#lines.finish();
