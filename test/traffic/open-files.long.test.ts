@@ -105,10 +105,10 @@ test('answers shorter than their Content-Length, more than there are connections
   // More clients than fit are refused, and ask again.
   const ask = async () => {
     const response = await fetchOnce(new URL('/short', cluster.url), { method: 'POST' });
-    return response.status !== 503 && response;
+    return response.status === 503 ? undefined : `${response.status} ${response.outcome}`;
   };
   const responses = await Promise.all(Array.from({ length: 150 }, () => waitUntil(ask)));
-  expect(new Set(responses.map(({ status, outcome }) => `${status} ${outcome}`))).toEqual(new Set(['502 executed']));
+  expect(new Set(responses)).toEqual(new Set(['502 executed']));
   await waitUntil(async () => (await fetchOnce(cluster.url)).body === 'page');
   expect(cluster.output()).toContain('84 bytes before its Content-Length');
 });

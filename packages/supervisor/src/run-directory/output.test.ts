@@ -193,6 +193,22 @@ describe('output', () => {
     expect(lines).toEqual([...written, 'after']);
   });
 
+  test('leaves many lines of a dead writer to later reads, and says what a second rotation has dropped', async () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1024 ** 2 });
+    for (const letter of ['a', 'b']) {
+      appendFileSync(path, `${letter.repeat(1_023)}\n`.repeat(9 * 1_024));
+      file.finish();
+      file.readNew(undefined, 0);
+      await expect.poll(() => statSync(path).size).toBe(0);
+    }
+    expect(lines).toEqual([expect.stringContaining('9 MiB of lines were dropped')]);
+    while (file.readNew());
+    file.close();
+    expect(lines.filter((line) => line.startsWith('b'))).toHaveLength(9 * 1_024);
+  });
+
   test('goes on in the file that logrotate has created, and leaves the moved file its older lines', () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];

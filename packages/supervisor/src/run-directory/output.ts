@@ -22,6 +22,8 @@ const pollMs = 100;
 const behindMs = 20;
 /** Read from one file in one turn; the rest comes in the next. */
 const readBytesMax = 256 * 1024;
+/** More unread output than this is not emitted in one turn: that would hold up a failover, and standard output would drop most of it. */
+const burstBytesMax = 6 * 1024 * 1024;
 const all = Number.MAX_SAFE_INTEGER;
 /** A file above this is copied to `<name>.1` and truncated. */
 const fileBytesMax = 64 * 1024 * 1024;
@@ -106,6 +108,23 @@ export class OutputFile {
     this.#lines.read(bytes);
   }
 
+  get #unreadBytes(): number {
+    return (this.#copy === null ? 0 : fstatSync(this.#copy).size) + fstatSync(this.fd).size - this.#lines.position;
+  }
+
+  /** Call before the next copy replaces this one. */
+  #closeCopy(copy: number): void {
+    const unread = fstatSync(copy).size - this.#lines.position;
+    if (unread <= burstBytesMax) this.#lines.readRestFrom(copy);
+    else {
+      this.#lines.finish();
+      this.#lines.position = 0;
+      this.#onLine(`limpet: ${Math.round(unread / 1024 ** 2)} MiB of lines were dropped, because the app prints faster than its output is read`);
+    }
+    closeSync(copy);
+    this.#copy = null;
+  }
+
   /** Emits new lines, reading at most `bytes`, and returns whether more wait. `roomBytes`: this file's part of the free room of its volume. */
   readNew(roomBytes = Number.POSITIVE_INFINITY, bytes = readBytesMax): boolean {
     const bytesMax = Math.min(this.#bytesMax, Math.max(fileBytesMin, roomShare * roomBytes));
@@ -129,8 +148,8 @@ export class OutputFile {
     return this.#copy !== null || this.#lines.position < size;
   }
 
-  /** Call when the writer has died: emits the rest, including an unfinished last line. */
-  finish(): void {
+  /** Call when the writer has died: emits the rest, including an unfinished last line. More than `bytesMax` is left to later reads. */
+  finish(bytesMax = burstBytesMax): void {
     for (const { fd, lines, keptBytes } of this.#former) {
       lines.read(all);
       lines.finish();
@@ -139,13 +158,14 @@ export class OutputFile {
     }
     this.#former = [];
     this.#recordTime();
+    if (this.#unreadBytes > bytesMax) return;
     this.#read(all);
     this.#lines.finish();
   }
 
   close(): void {
     this.#isClosed = true;
-    if (this.#copy !== null) this.#read(all);
+    if (this.#copy !== null) this.#closeCopy(this.#copy);
     for (const { fd } of [this, ...this.#former]) closeSync(fd);
   }
 
@@ -154,7 +174,7 @@ export class OutputFile {
     if (this.#isRotating) return;
     this.#isRotating = true;
     const [fd, copyPath] = [this.fd, `${this.path}.1`];
-    if (this.#copy !== null) this.#read(all);
+    if (this.#copy !== null) this.#closeCopy(this.#copy);
     // A former file may have been moved to this name, and must not be written to.
     attempt(() => rmSync(copyPath, { force: true }), undefined);
     copyFile(this.path, copyPath, (error) => {
@@ -241,7 +261,7 @@ export class OutputFollower {
   /** Emits the remaining lines and closes the file. */
   remove(file: OutputFile): void {
     if (!this.#files.delete(file)) return;
-    file.finish();
+    file.finish(all);
     file.close();
   }
 
