@@ -62,6 +62,7 @@ export async function startCluster(options: StartOptions): Promise<RunningCluste
   if (planner.notice !== null) warn(planner.notice);
   const { startCluster: start } = await import('@limpet/supervisor');
   const cluster = await start(planner.plan(wanted), onEvent, signal);
+  cluster.paceOutput(() => false);
   if (wanted.app !== null) new AutoRestart(cluster, wanted.app.file, warn).applySettings(wanted);
   return cluster;
 }

@@ -119,7 +119,9 @@ export class OutputFile {
     else {
       this.#lines.finish();
       this.#lines.position = 0;
-      this.#onLine(`limpet: ${Math.round(unread / 1024 ** 2)} MiB of lines were dropped, because the app prints faster than its output is read`);
+      this.#onLine(
+        `limpet: ${Math.round(unread / 1024 ** 2)} MiB of lines were dropped, because the app prints faster than its output is read`,
+      );
     }
     closeSync(copy);
     this.#copy = null;
