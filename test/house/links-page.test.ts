@@ -61,7 +61,7 @@ describe('the package', () => {
       .filter((path) => /\.(?:js|ts|json|ya?ml|conf|service)$/.test(path))
       .flatMap((path) => readFileSync(join(repositoryRoot, path), 'utf8').match(/(?<![\w/])docs\/[\w/.-]*\w/g) ?? []);
     expect(linked).toContain('docs/limpet.service');
-    expect(named).toContain('docs/compatibility.md');
+    expect(named).toContain('docs/monitoring.md');
     const isPacked = (target: string): boolean => packed.some((path) => `${path}/`.startsWith(`${target}/`));
     expect([...new Set([...linked, ...named])].filter((target) => !isPacked(target))).toEqual([]);
   });
