@@ -3,8 +3,10 @@
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
-import { benchAfterKill } from './bench/after-kill.mjs';
+import { benchAfterKill, benchDeploy } from './bench/after-kill.mjs';
 import { benchCounting } from './bench/counting.mjs';
+import { benchCrowd } from './bench/crowds/crowd.mjs';
+import { benchOverload } from './bench/crowds/overload.mjs';
 import { benchEndAll } from './bench/end-all.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchIdle } from './bench/idle/idle.mjs';
@@ -28,6 +30,9 @@ const parts = {
   peers: async () => (await tsImport('./bench/peers/peers.mjs', import.meta.url)).benchPeers(),
   dashboard: async () => (await tsImport('./bench/dashboard.mjs', import.meta.url)).benchDashboard(),
   'after-kill': benchAfterKill,
+  deploy: benchDeploy,
+  crowd: benchCrowd,
+  overload: benchOverload,
   idle: benchIdle,
   'session-log': benchSessionLog,
   'log-room': benchLogRoom,

@@ -1,6 +1,6 @@
-// The slowest click in the 15 s after a kill: Limpet, and nginx with express-session, connect-redis and Redis. Both run the same unchanged
-// Express app in four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when the click was
-// due. BEFORE=<a built clone> adds that version of Limpet. KILLS, USERS and SHARES change the load.
+// The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both run the
+// same unchanged Express app in four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
+// the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, USERS, SHARES, RATE and SIDES change what is measured.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -17,26 +17,36 @@ import {
 } from '../../packages/limpet/dist/compare/server.js';
 import { exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
-import { copyBuild, appFile as file, startLimpet } from './stacks/setups.mjs';
+import { copyBuild, appFile as file, peerName, startLimpet } from './stacks/setups.mjs';
 
 const nodes = 4;
 const sessions = Number(process.env.USERS ?? 5_000);
 const kills = Number(process.env.KILLS ?? 5);
 /** The loads, as shares of what the slowest side can serve. All sides get the same rate, and one click in four is a POST that writes. */
-const shares = (process.env.SHARES ?? '0.5,0.8').split(',').map(Number);
-const [warmMs, capacityMs] = [10_000, 3_000];
-/** Each turn begins with this much load before the kill: its side has been idle meanwhile. */
-const leadMs = 3_000;
-/** In milliseconds from the kill. nginx sends nothing to a failed process for 10 s, so its cold start is in the last period. */
-const periods = { 'the death, to 0.5 s': [0, 500], 'to 5 s': [500, 5_000], 'to 15 s': [5_000, 15_000] };
+const shares = (process.env.SHARES ?? '0.55,0.8').split(',').map(Number);
+/** Each cluster serves the load for this long before the kill, so that its code is compiled. */
+const warmMs = 8_000;
+/** A cluster is watched until its node has all its users back, and at least this long: nginx sends nothing to a failed process for 10 s. */
+const watchMs = 13_000;
+/** The death is over after this time. Later clicks are delayed by the return. */
+const deathMs = 500;
 
-async function startOwn(name, build) {
+async function startOwn(build) {
   const cluster = await startLimpet({ SESSIONS: 'memory' }, { build, nodes });
-  const prepareKill = async (at) => {
-    const { pid } = (await cluster.whole()).nodes[at];
-    return () => process.kill(pid, 'SIGKILL');
+  const until = async (isDone) => {
+    // Seldom, because a status costs the supervisor milliseconds.
+    do await sleep(1_000);
+    while (!isDone(await cluster.status()));
   };
-  return { name, url: cluster.url, prepareKill, stop: cluster.stop };
+  const kill = (at) => {
+    process.kill(cluster.workers[at], 'SIGKILL');
+    return until((status) => status.settled && status.nodes.every(({ health }) => health === 'healthy'));
+  };
+  const deploy = async () => {
+    await cluster.command('deploy', build === null ? file : join(build, 'app.mjs'));
+    await until((status) => status.settled && status.nodes.length === nodes);
+  };
+  return { url: cluster.url, kill, deploy, stop: cluster.stop };
 }
 
 /** nginx has its defaults, with round robin. A killed process is started again at once, as by pm2. */
@@ -57,7 +67,7 @@ async function startPeer() {
   };
   const apps = names.map((_, at) => startApp(at));
   await Promise.all(apps.map((app) => once(app, 'message')));
-  const prepareKill = (at) => async () => {
+  const kill = async (at) => {
     await stopProcess(apps[at], 'SIGKILL');
     apps[at] = startApp(at);
   };
@@ -66,7 +76,7 @@ async function startPeer() {
     await nginx.stop();
     await redis.stop();
   };
-  return { name: 'nginx, connect-redis', url: `http://127.0.0.1:${nginx.port}`, prepareKill, stop };
+  return { url: `http://127.0.0.1:${nginx.port}`, kill, stop };
 }
 
 async function signIn({ url }, agent) {
@@ -97,70 +107,77 @@ async function measureCapacity({ url, users, agent }, forMs) {
   return (1_000 * clicks) / forMs;
 }
 
-/** The slowest click of each period after one kill, and the clicks that failed. */
-async function measureKill({ url, users, agent, prepareKill }, rate, round) {
-  const kill = await prepareKill(round % nodes);
-  let isOver = false;
-  const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
-  await sleep(leadMs);
-  const killedAt = performance.now();
-  await Promise.all([kill(), sleep(15_000)]);
-  isOver = true;
-  const { took, failed } = await load;
-  const within = (fromMs, toMs) =>
-    took.filter(({ due }) => due >= killedAt + fromMs && due < killedAt + toMs).map((click) => click.ms);
-  const slowest = Object.values(periods).map((period) => percentile(within(...period), 1));
-  return { slowest, calm: percentile(within(-2_000, -100), 0.99), failed };
-}
-
-export async function benchAfterKill() {
-  const { BEFORE } = process.env;
-  const starts = [
-    () => startOwn('Limpet', null),
-    ...(BEFORE ? [() => startOwn('Limpet before', copyBuild(BEFORE))] : []),
-    startPeer,
-  ];
-  const sides = [];
+/** Calls `measure` with a fresh cluster whose users have signed in. */
+async function withFresh(start, measure) {
+  const side = { ...(await start()), agent: new Agent({ keepAlive: true }) };
   try {
-    for (const start of starts) {
-      const side = { ...(await start()), agent: new Agent({ keepAlive: true }) };
-      sides.push(side);
-      side.users = await signIn(side, side.agent);
-      await measureCapacity(side, warmMs);
-      side.capacity = await measureCapacity(side, capacityMs);
-    }
-    for (const share of shares) {
-      const rate = Math.round(share * Math.min(...sides.map(({ capacity }) => capacity)));
-      const results = sides.map(({ name, capacity }) => ({ name, capacity, rounds: [] }));
-      for (let round = 0; round < kills; round += 1)
-        for (const [at, side] of sides.entries()) results[at].rounds.push(await measureKill(side, rate, round));
-      print(results, `${rate} clicks/s, ${share} of the capacity`);
-    }
+    return await measure({ ...side, users: await signIn(side, side.agent) });
   } finally {
-    for (const { agent, stop } of sides) {
-      agent.destroy();
-      await stop();
-    }
+    side.agent.destroy();
+    await side.stop();
   }
 }
 
-function print(sides, load) {
-  const describe = (values) => `${ms(percentile(values, 0.5))} (${values.map(Math.round).join(' ')})`;
-  const slowestOf = ({ rounds }) => rounds.map(({ slowest }) => Math.max(...slowest));
+/** The slowest clicks before and after `act`, the clicks that failed, and the time until it was over. */
+async function measureAround({ url, users, agent }, rate, act) {
+  let isOver = false;
+  const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
+  await sleep(warmMs);
+  const beganAt = performance.now();
+  const [overMs] = await Promise.all([act().then(() => performance.now() - beganAt), sleep(watchMs)]);
+  isOver = true;
+  const { took, failed } = await load;
+  const slowest = (fromMs, toMs) =>
+    took.reduce((max, { due, ms }) => (due >= beganAt + fromMs && due < beganAt + toMs ? Math.max(max, ms) : max), 0);
+  const [death, later] = [slowest(-100, deathMs), slowest(deathMs, Number.POSITIVE_INFINITY)];
+  return { slowest: Math.max(death, later), death, later, before: slowest(-3_000, -100), overMs, failed };
+}
+
+async function compare(event, sides, act) {
+  const { BEFORE, RATE, SIDES } = process.env;
+  const before = BEFORE && copyBuild(BEFORE);
+  const starts = Object.entries({
+    Limpet: () => startOwn(null),
+    ...(before && { 'Limpet before': () => startOwn(before) }),
+    ...sides,
+  }).filter(([name]) => SIDES?.split(',').includes(name) ?? true);
+  const capacities = [];
+  for (const [, start] of RATE ? [] : starts)
+    capacities.push(
+      await withFresh(start, (side) => measureCapacity(side, warmMs).then(() => measureCapacity(side, 4_000))),
+    );
+  const capacity = `of the least capacity of ${capacities.map(Math.round).join(', ')}`;
+  const loads = RATE
+    ? [[Number(RATE), '']]
+    : shares.map((share) => [share * Math.min(...capacities), `, ${share} ${capacity}`]);
+  for (const [rate, about] of loads) {
+    const results = starts.map(([name]) => ({ name, rounds: [] }));
+    for (let round = 0; round < kills; round += 1)
+      for (const [at, [, start]] of starts.entries())
+        results[at].rounds.push(await withFresh(start, (side) => measureAround(side, rate, () => act(side, round))));
+    print(event, results, `${Math.round(rate)} clicks/s${about}`);
+  }
+}
+
+export const benchAfterKill = () =>
+  compare('the first kill', { peer: startPeer }, (side, round) => side.kill(round % nodes));
+export const benchDeploy = () => compare('a deploy', {}, (side) => side.deploy());
+
+function print(event, sides, load) {
+  const describe = ({ rounds }, figure) => {
+    const values = rounds.map((round) => round[figure]);
+    return `${ms(percentile(values, 0.5))} (${values.map(Math.round).join(' ')})`;
+  };
   const rows = sides.flatMap((side) => [
-    [side.name, describe(slowestOf(side))],
-    ...Object.keys(periods).map((period, at) => [
-      `  ${period}`,
-      describe(side.rounds.map(({ slowest }) => slowest[at])),
-    ]),
-    ['  99th percentile of the 2 s before', describe(side.rounds.map(({ calm }) => calm))],
-    ['  capacity', `${side.capacity.toFixed(0)} clicks/s`],
-    ['  failed clicks, in all', String(side.rounds.reduce((sum, { failed }) => sum + failed, 0))],
+    [side.name === 'peer' ? peerName : side.name, describe(side, 'slowest')],
+    [`  in the first ${deathMs} ms`, describe(side, 'death')],
+    ['  later', describe(side, 'later')],
+    ['  in the 3 s before', describe(side, 'before')],
+    ...(side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
+    ['  failed clicks', side.rounds.map(({ failed }) => failed).join(' ')],
   ]);
-  const [own, peer] = [sides[0], sides.at(-1)].map((side) => percentile(slowestOf(side), 0.5));
-  rows.push(['Limpet, of the peer', `${(own / peer).toFixed(2)} ×`]);
   printTable(
-    `slowest click in the 15 s after a kill, Node ${process.version}, ${nodes} nodes, ${sessions} users, ${load}: median (each kill)`,
+    `slowest click after ${event}, Node ${process.version}, ${nodes} nodes, ${sessions} users, ${load}: median (each cluster)`,
     rows,
   );
 }

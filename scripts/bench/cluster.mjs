@@ -1,10 +1,13 @@
 // What every part of the bench does: start a cluster, make users, load it, read processor time.
+import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
 
 const launcher = await tsImport('../../test/support/cluster.ts', import.meta.url);
+const run = promisify(execFile);
 export const app = launcher.counterApp;
 
 export const percentile = (values, share) =>
@@ -42,7 +45,8 @@ export async function startCluster(env = {}, flags = [], folder = null, file = a
     folder: folder ?? undefined,
     through: ([node, , ...words]) => [node, bin, ...words],
   });
-  return { url: cluster.url, status: cluster.status, whole: () => cluster.settled(), stop: cluster.stop };
+  const command = (...words) => run(process.execPath, [bin, ...words, '--run-dir', cluster.runDir]);
+  return { url: cluster.url, command, status: cluster.status, whole: () => cluster.settled(), stop: cluster.stop };
 }
 
 /** One exchange; resolves with status, set-cookie and body. */

@@ -24,6 +24,7 @@ import { Tls } from './connection/tls.ts';
 import { warnOfIgnoredProxy } from './http/forwarded.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
 import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
+import { AcceptFirst } from './limits/accept-first.ts';
 import {
   ConnectionBudget,
   CrashQuarantine,
@@ -112,7 +113,6 @@ export class Balancer {
     this.#cluster = new ClusterState(
       (view) => {
         this.#upstreams.keepOnly(view);
-        this.#upstreams.openAhead(view);
         // Reports the new view at once: a leaving worker is stopped only when no balancer routes to it any more.
         setImmediate(() => this.#reportStats());
       },
@@ -125,6 +125,7 @@ export class Balancer {
       quarantine: new CrashQuarantine(),
       sessions: new SessionRequests(),
       retries: new RetryBudget(),
+      acceptFirst: new AcceptFirst(),
       tunnels: new Semaphore(options.bounds?.tunnels ?? tunnelsMax),
       budget,
       responses: new OpenCounter(),

@@ -67,7 +67,8 @@ const nginxConfiguration = (port, backends, tls) => {
   return nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
 };
 
-const haproxyFile = (port, [a, b], tls) => `
+/** `perServer`: requests that a node gets at a time. The others wait, and are dropped when their client leaves. */
+const haproxyFile = (port, [a, b], tls, perServer = null) => `
 global
   nbthread 1
   maxconn 8192
@@ -84,6 +85,7 @@ frontend clients
 backend nodes
   balance hash req.cook(JSESSIONID)
   hash-type consistent
+${perServer === null ? '' : `  option abortonclose\n  default-server maxconn ${perServer}\n  timeout queue 60s`}
   server a ${placeOf(a, 'unix@')} pool-max-conn ${keptOpen}
   server b ${placeOf(b, 'unix@')} pool-max-conn ${keptOpen}
 `;
@@ -158,12 +160,16 @@ const startLimpet =
 const nginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
 export const startNginx = (tls, app) => nginx({ tls, app });
 
+const haproxyFlags = ['-db', '-f', 'configuration'];
+export const startQueueingHaproxy = (app) =>
+  startServer('haproxy', haproxyFlags, (port, backends) => haproxyFile(port, backends, false, 16))({ tls: false, app });
+
 /** Each gives, with `tls` or without, and with `external` upstreams on TCP ports or not: the port, the processes whose time counts, the others, and how to stop it all. */
 export const contenders = {
   'Limpet, fast lane': startLimpet('fast'),
   'Limpet, careful lane': startLimpet('careful'),
   nginx,
-  HAProxy: startServer('haproxy', ['-db', '-f', 'configuration'], haproxyFile),
+  HAProxy: startServer('haproxy', haproxyFlags, haproxyFile),
   '@fastify/http-proxy': startLibrary('@fastify/http-proxy', true),
   'http-proxy-3': startLibrary('http-proxy', false),
   'http-proxy': startLibrary('http-proxy-1', false),

@@ -18,12 +18,12 @@ export const peerName = 'nginx, connect-redis, Redis';
  * Copies the build of a clone, with this benchmark's app beside it. Workers run the Limpet that their app would import, so the app's own
  * folder would give them this clone's. The copy is removed when the benchmark ends.
  */
-export function copyBuild(clone) {
+export function copyBuild(clone, file = appFile) {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-build-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   for (const path of ['package.json', 'packages/limpet/bin', 'packages/limpet/bundle', 'packages/dashboard/dist'])
     cpSync(join(clone, path), join(folder, path), { recursive: true });
-  cpSync(appFile, join(folder, 'app.mjs'));
+  cpSync(file, join(folder, 'app.mjs'));
   mkdirSync(join(folder, 'node_modules'));
   for (const name of readdirSync(join(ownClone, 'node_modules')))
     if (name !== 'limpet') symlinkSync(join(ownClone, 'node_modules', name), join(folder, 'node_modules', name));
@@ -31,9 +31,8 @@ export function copyBuild(clone) {
 }
 
 /** `build`: a folder from `copyBuild`. */
-export async function startLimpet(env, { build = null, nodes = 2, flags = [] } = {}) {
-  const [file, bin] =
-    build === null ? [appFile] : [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
+export async function startLimpet(env, { build = null, file: own = appFile, nodes = 2, flags = [] } = {}) {
+  const [file, bin] = build === null ? [own] : [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
   const cluster = await startCluster(env, ['--nodes', String(nodes), ...flags], null, file, bin);
   const status = await cluster.status();
   const pidsOf = (processes) => processes.map(({ pid }) => pid);
@@ -62,11 +61,16 @@ export async function startBehindNginx(env) {
 
 export const startPeer = (env = {}) => withRedis((redis) => startBehindNginx({ ...env, ...redis }));
 
-export const startNodeCluster = (env = {}) =>
-  withRedis(async (redis) => {
-    const child = fork(new URL('cluster-app.mjs', import.meta.url), {
-      env: { ...process.env, ...env, ...redis, PORT: '0' },
-    });
-    const [{ port, workers }] = await once(child, 'message');
-    return { url: `http://127.0.0.1:${port}`, stop: () => child.kill(), workers, front: [child.pid] };
+export async function forkNodeCluster(env, file) {
+  const child = fork(new URL('cluster-app.mjs', import.meta.url), [file], {
+    env: { ...process.env, ...env, PORT: '0' },
   });
+  const [{ port, workers }] = await once(child, 'message');
+  const stop = () => {
+    // A worker with a long backlog would go on for a while, and disturb the next measurement.
+    for (const pid of [...workers, child.pid]) process.kill(pid, 'SIGKILL');
+  };
+  return { url: `http://127.0.0.1:${port}`, stop, workers, front: [child.pid] };
+}
+
+export const startNodeCluster = (env = {}) => withRedis((redis) => forkNodeCluster({ ...env, ...redis }, appFile));

@@ -64,7 +64,9 @@ export const respondWithTarget: Script = (request, connection) =>
 
 /** A worker of raw bytes on a real Unix socket: records what comes and sends what its script says. */
 export class RecordingUpstream {
+  /** Those that have carried a byte, which a balancer's ping does not. */
   connections: UpstreamConnection[] = [];
+  readonly #sockets = new Set<Socket>();
   /** Every whole request of all connections, in the order they came. */
   readonly requests: ReadRequest[] = [];
   readonly #pieces: string[] = [];
@@ -77,7 +79,9 @@ export class RecordingUpstream {
   constructor() {
     this.#server = createServer((socket) => {
       const connection = new UpstreamConnection(socket);
-      this.connections.push(connection);
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+      socket.once('data', () => this.connections.push(connection));
       socket.on('data', (chunk) => {
         const text = chunk.toString('latin1');
         connection.pieces.push(text);
@@ -103,7 +107,7 @@ export class RecordingUpstream {
 
   close(): void {
     this.#server.close();
-    for (const { socket } of this.connections) socket.destroy();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
   /** Every byte of all connections, in the order they came. */

@@ -28,25 +28,35 @@ export function resetConnection(socket: Socket): void {
 }
 
 /** A client that still listens ends its half right behind its request. One that does so later than this has most likely left. */
-const promptMs = 250;
+export const promptMs = 250;
+
+const halfCloses = new WeakMap<object, 'prompt' | 'late'>();
+
+/** When the client ended its half of the connection, if it did so during a request. */
+export const halfCloseOf = (connection: object | undefined): 'prompt' | 'late' | undefined =>
+  connection && halfCloses.get(connection);
 
 /**
  * Handles a client that half-closes during its response. Some still listen (`nc`), most have left, and TCP does not show which. So the
- * connection stays open only while data is written to it at least every `quietMs`; a write to a client that has left fails.
+ * connection stays open only while data is written to it often enough; a write to a client that has left fails. `receivedMs`: when its
+ * request was complete. `status`: 0 until the response begins.
  */
-export function serveHalfClosed(socket: Socket, quietMs = lingerMs): void {
+export function serveHalfClosed(socket: Socket, receivedMs: number, status: number): void {
+  const isPrompt = status === 0 && performance.now() - receivedMs <= promptMs;
+  halfCloses.set(socket, isPrompt ? 'prompt' : 'late');
+  closeWhenQuiet(socket, isPrompt ? lingerMs : promptMs);
+}
+
+/** Closes a half-closed connection once nothing has been written to it for `quietMs`. */
+export function closeWhenQuiet(socket: Socket, quietMs = lingerMs): void {
   const { bytesWritten } = socket;
   setTimeout(() => {
     if (socket.destroyed) return;
-    if (socket.bytesWritten !== bytesWritten) serveHalfClosed(socket, quietMs);
-    else if (socket.writableLength > 0 && quietMs < lingerMs) serveHalfClosed(socket);
+    if (socket.bytesWritten !== bytesWritten) closeWhenQuiet(socket, quietMs);
+    else if (socket.writableLength > 0 && quietMs < lingerMs) closeWhenQuiet(socket);
     else socket.destroy();
   }, quietMs).unref();
 }
-
-/** The `quietMs` for a client that half-closes now. `receivedMs`: when its request was complete. `status`: 0 until the response begins. */
-export const planQuietMs = (receivedMs: number, status: number): number =>
-  status !== 0 || performance.now() - receivedMs > promptMs ? promptMs : lingerMs;
 
 /** The real timeout is a little longer than the one announced in `Keep-Alive: timeout`. Newer versions of Node add another second. */
 export function setKeepAliveTimeout(server: Pick<HttpServer, 'keepAliveTimeout'>, keepAliveMs: number): void {

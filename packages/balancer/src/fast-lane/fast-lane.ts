@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket, Server as TlsServer } from 'node:tls';
 import { assert, SwapRemoveSet } from '@limpet/core';
 import { readDirectly, SocketWriter, stopReadingDirectly } from '../connection/bytes.ts';
-import { closeIfStillIdle, lingeringClose, planQuietMs, serveHalfClosed } from '../connection/closing.ts';
+import { closeIfStillIdle, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import { addressOf } from '../http/addresses.ts';
 import { emptyBody, type RequestBody } from '../http/request-body.ts';
@@ -204,7 +204,7 @@ class ClientConnection {
       // The response is written, and waits only for the client to take it.
       const isWaiting = this.#plain === null && !response.isLast;
       response.isLast = true;
-      serveHalfClosed(this.#socket, planQuietMs(this.#beganMs, response.status));
+      serveHalfClosed(this.#socket, this.#beganMs, response.status);
       if (!isWaiting) return;
       this.#afterSent = 'linger';
       this.#writer.whenSent(this.#onSent);

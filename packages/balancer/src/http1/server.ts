@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import type { ErrorCode } from '@limpet/core';
-import { closeIfStillIdle, planQuietMs, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
+import { closeIfStillIdle, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import type { Tls } from '../connection/tls.ts';
 import { bytesOf, isAuthority } from '../http/addresses.ts';
@@ -137,7 +137,7 @@ export function createHttp1Server(
 
 function onEnd(this: Socket): void {
   const last = lastPipelined(this);
-  if (last?.running.response.closed === false) serveHalfClosed(this, planQuietMs(last.receivedMs, last.down.status));
+  if (last?.running.response.closed === false) serveHalfClosed(this, last.receivedMs, last.down.status);
 }
 
 /** Sets the limits that Node enforces. Changed sizes apply to new connections, changed timeouts to all. */

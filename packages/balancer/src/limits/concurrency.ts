@@ -294,6 +294,11 @@ export class ConnectionBudget {
     return this.#waiting.size > 0 || this.#parent?.isAwaited === true;
   }
 
+  /** Whether `tryAcquire` would succeed. */
+  get hasRoom(): boolean {
+    return this.#taken < this.#max() && this.#parent?.hasRoom !== false;
+  }
+
   /** Counts a connection until the result is called. Null: the budget is exhausted. */
   tryAcquire(): (() => void) | null {
     const max = this.#max();

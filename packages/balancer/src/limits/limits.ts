@@ -26,8 +26,12 @@ export const bodyBufferBytesMax = 64 * 1024 * 1024;
 export const bufferedBytesMax = 64 * 1024;
 /** Requests that may wait for a connection to one member. Further ones get a 503. */
 export const queueMax = 1_024;
-/** Connections to one member that are opened before requests need them. */
-export const openAheadMax = 128;
+/** Connections to one member that are opened at a time for waiting requests. A busy worker needs a turn for each. */
+export const spareConnectionsMax = 16;
+/** If a request on a new connection has no response after this time, the queue stands still until its worker has accepted the connection. */
+export const acceptWaitMs = 20;
+/** Requests wait this long at most while the balancer accepts a backlog of connections. */
+export const acceptFirstMs = 100;
 /** Pending upgrades and open WebSocket tunnels, over all members. */
 export const tunnelsMax = 10_000;
 /** Requests waiting for a newer view, a settled cluster or a death's proof. Further ones get a 503. */

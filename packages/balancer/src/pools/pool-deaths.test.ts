@@ -7,8 +7,13 @@ const rig = new PoolRig();
 afterEach(() => rig.close());
 
 test('runs no POST twice, and none that it reports as not executed, while upstreams die and return', async () => {
+  let running = 0;
   const respond = (_: unknown, response: { end(text: string): unknown }): void => {
-    setTimeout(() => response.end('done'), 5);
+    running += 1;
+    setTimeout(() => {
+      running -= 1;
+      response.end('done');
+    }, 5);
   };
   const programs = [await rig.run('n1', respond), await rig.run('n2', respond), await rig.run('n3', respond)];
   const [port] = await rig.serve([poolOf(programs)]);
@@ -25,7 +30,7 @@ test('runs no POST twice, and none that it reports as not executed, while upstre
   for (let round = 0; round < 3; round++) {
     for (const program of programs) {
       const before = told.size;
-      while (told.size < before + 30) await new Promise((resolve) => setImmediate(resolve));
+      while (told.size < before + 30 || running === 0) await new Promise((resolve) => setImmediate(resolve));
       await program.die();
       await program.listen();
     }

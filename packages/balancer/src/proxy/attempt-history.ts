@@ -14,6 +14,7 @@ export class AttemptHistory {
   #retries = 0;
   #failovers = 0;
   #runs = 0;
+  #queuedMs: number | null = null;
   #prior: PriorResponse | null = null;
   #mayRun = false;
   #isRetry = false;
@@ -31,6 +32,11 @@ export class AttemptHistory {
   /** Retries at another upstream than the attempt before. */
   get failovers(): number {
     return this.#failovers;
+  }
+
+  /** How long the attempts have waited in the queues of nodes. Null: none has gone to a node. */
+  get queuedMs(): number | null {
+    return this.#queuedMs;
   }
 
   /** Failed attempts that an upstream may have run. */
@@ -67,6 +73,10 @@ export class AttemptHistory {
     if (this.#node !== null) this.#retries += 1;
     if (this.#node !== null && this.#node !== node) this.#failovers += 1;
     this.#node = node;
+  }
+
+  countQueued(ms: number): void {
+    this.#queuedMs = (this.#queuedMs ?? 0) + ms;
   }
 
   /** The last node has not failed, so the next attempt counts neither as a retry nor as a failover. */

@@ -70,11 +70,8 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   send(head: OutgoingHead, lastLines: string, timeoutMs?: number, needsNewConnection = false): void {
     const request = this.#request;
     const { endpoint, attempts } = this.#upstream;
-    const { body, upgrade, settings } = request;
-    const limitMs =
-      upgrade === null
-        ? (timeoutMs ?? settings.clientLimits.answerTimeMs)
-        : Math.min(handshakeTimeoutMs, timeoutMs || handshakeTimeoutMs);
+    const { body, upgrade } = request;
+    const limitMs = responseLimitMs(request, timeoutMs);
     this.#down.listener = this;
     attempts.enter(this);
     try {
@@ -217,7 +214,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     }
     this.#isTunnel = true;
     this.#upstream.tunnels += 1;
-    this.#detach();
+    this.detach();
   }
 
   #interim(head: ResponseHead) {
@@ -290,7 +287,12 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     this.#timer = null;
   }
 
-  #detach(): void {
+  /** Ends an attempt whose request has not been sent. */
+  protected endUnsent(result: AttemptResult): void {
+    this.#finish(result);
+  }
+
+  protected detach(): void {
     this.#upstream.attempts.leave(this);
     this.#stopTimer();
     this.#down.listener = null;
@@ -299,7 +301,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   #finish(result: AttemptResult): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    this.#detach();
+    this.detach();
     // undici is still reading, and a pool that reports a failure is still changing: neither is ready for the next request.
     if ((result.kind === 'buffered' || result.kind === 'relayed') && this.#isOwnClient)
       this.#request.attemptEnded(result);
@@ -310,6 +312,12 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     queueMicrotask(() => this.#request.attemptEnded(result));
   }
 }
+
+/** How long a request may wait for the head of its response; 0: for ever. `timeoutMs` replaces `--response-timeout`. */
+export const responseLimitMs = ({ upgrade, settings }: ProxyRequest, timeoutMs?: number): number =>
+  upgrade === null
+    ? (timeoutMs ?? settings.clientLimits.answerTimeMs)
+    : Math.min(handshakeTimeoutMs, timeoutMs || handshakeTimeoutMs);
 
 /** The result if Limpet in the worker responded instead of the app. An app's own 421 has no verdict, and is forwarded. */
 function resultOfVerdict(verdict: string, { status, view }: ResponseHead): AttemptResult {

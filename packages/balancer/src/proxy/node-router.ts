@@ -28,10 +28,10 @@ import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import { decideRoute, type RoutingTable } from '../rules/route.ts';
 import { decideCaching } from '../rules/version-caching.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
-import { Attempt } from './attempt.ts';
 import { recordCrash, requesterOf, routeHashOf } from './crash-evidence.ts';
 import { type AttemptInfo, internalLines } from './internal-lines.ts';
 import { followVersionCookie, KeptVersionRoute, type MoveContext, markPageAhead } from './kept-versions.ts';
+import { NodeAttempt } from './node-attempt.ts';
 import type { ForwardStep, ProxyRequest, Router } from './request.ts';
 import { type FailedAttempt, type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
 import { RetryDelay } from './retry-delay.ts';
@@ -122,7 +122,7 @@ export class NodeRouter implements Router {
 
   /** The only use of a socket here. The simulator overrides it. */
   protected sendTo(upstream: NodeConnections, info: AttemptInfo): void {
-    new Attempt(this.#request, upstream).send(this.#request.head, internalLines(this.#request, info));
+    new NodeAttempt(this.#request, upstream, internalLines(this.#request, info)).enqueue();
   }
 
   readHead(head: ResponseHead): void {

@@ -15,5 +15,10 @@ export interface RoutedRequest {
   readonly session: SessionId | null;
   readonly assignment: VersionAssignment | null;
   readonly affinityRequest: AffinityRequest;
-  readonly attempts: { readonly node: string | null; readonly retries: number; readonly failovers: number };
+  readonly attempts: {
+    readonly node: string | null;
+    readonly retries: number;
+    readonly failovers: number;
+    readonly queuedMs: number | null;
+  };
 }

@@ -25,7 +25,10 @@ const asked = {
     ...['X-Forwarded-For', '203.0.113.7, 10.0.0.2', 'Cookie', 'id=SECRET', 'X-Request-Id', 'edge-1'],
   ],
 };
-const way = { id: 'ab'.repeat(16) as RequestId, attempts: { node: 'n2' as NodeId, retries: 1, failovers: 1 } };
+const way = {
+  id: 'ab'.repeat(16) as RequestId,
+  attempts: { node: 'n2' as NodeId, retries: 1, failovers: 1, queuedMs: 0 },
+};
 const isProxy = (address: string): boolean => address.startsWith('10.');
 
 function open(settings: Omit<AccessLogSettings, 'file'>): AccessLog {

@@ -19,7 +19,7 @@ export type ParserKind = 'fast' | 'careful';
 export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
-export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels' | 'worker'>;
+export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels' | 'worker' | 'isOverloaded'>;
 
 /** nginx's status for a client that left before the response. */
 const unanswered = 499;
@@ -57,7 +57,9 @@ export class Traffic {
     const counts = this.#counterOf(route?.attempts.node ?? null);
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
-    if (route === null || route.attempts.retries === 0) return;
+    if (route === null) return;
+    if (route.attempts.queuedMs !== null) counts.counters.queueWait.record(route.attempts.queuedMs);
+    if (route.attempts.retries === 0) return;
     counts.counters.retries += route.attempts.retries;
     counts.counters.failovers += route.attempts.failovers;
   }

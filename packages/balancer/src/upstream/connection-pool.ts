@@ -77,6 +77,7 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
   readonly #endpoint: Endpoint;
   readonly #budget: ConnectionBudget;
   readonly #leaveBudget: () => void;
+  readonly #onIdle: () => void;
   /** Idle connections, the one that has been idle longest first. */
   #idle: UpstreamConnection[] = [];
   /** Not reused until the end of this turn, because a worker may send extra bytes or close right after its response. */
@@ -88,8 +89,10 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
   /** Number of periodic checks. Timeouts are counted in checks, so that a request need not read the clock. */
   #checks = 0;
 
-  constructor(endpoint: Endpoint, budget: ConnectionBudget) {
+  /** `onIdle`: called when connections have become idle. */
+  constructor(endpoint: Endpoint, budget: ConnectionBudget, onIdle: () => void = () => {}) {
     this.#endpoint = endpoint;
+    this.#onIdle = onIdle;
     this.#budget = budget;
     this.#leaveBudget = budget.join(this);
   }
@@ -105,19 +108,34 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
     }
   }
 
-  get size(): number {
-    return this.#all.size;
+  /** Whether a request would be written at once. */
+  get hasIdle(): boolean {
+    while (this.#idle[0]?.isClosed) this.#idle.shift();
+    return this.#idle.length > 0;
   }
 
-  /** Opens idle connections until there are `count`, as far as the budget allows. */
-  openAhead(count: number): void {
-    while (this.#all.size < count && !this.#budget.isAwaited) {
+  /** Whether a connection becomes idle at the end of this turn. */
+  get hasResting(): boolean {
+    return this.#resting.length > 0;
+  }
+
+  get canGrow(): boolean {
+    return this.#budget.hasRoom;
+  }
+
+  /** Opens connections as far as the budget allows. They are used once the result is called, which returns how many are still open. */
+  openSpare(count: number): () => number {
+    const spare: UpstreamConnection[] = [];
+    while (spare.length < count) {
       const leave = this.#budget.tryAcquire();
-      if (leave === null) return;
-      const connection = this.#connect(leave);
-      connection.idleSinceMs = performance.now();
-      this.#idle.push(connection);
+      if (leave === null) break;
+      spare.push(this.#connect(leave));
     }
+    return () => {
+      const open = spare.filter(({ isClosed }) => !isClosed);
+      for (const connection of open) this.#rest(connection);
+      return open.length;
+    };
   }
 
   /** Idle connections end now, all others with the last response. */
@@ -211,6 +229,7 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
       }
     }
     if (this.#waiting.length > 0 || this.#budget.isAwaited) this.serve();
+    this.#onIdle();
   };
 
   /** Enforces the idle, response and queue timeouts. */

@@ -5,11 +5,12 @@ import { formatAddress, SwapRemoveSet } from '@limpet/core';
 import { afterInput, InputTimeout, socketPath } from '@limpet/transport';
 import { namesConnectionAuth } from '../http/response-head.ts';
 import { ConnectionBudget } from '../limits/concurrency.ts';
-import { connectTimeoutMs, openAheadMax, queueMax, removedMs, upstreamIdleMs } from '../limits/limits.ts';
+import { connectTimeoutMs, queueMax, removedMs, upstreamIdleMs } from '../limits/limits.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import type { InFlightLoad } from '../telemetry/traffic.ts';
 import type { Endpoint, UpstreamClient } from './connection-pool.ts';
 import { ConnectionPool, connectOptionsOf, expectsBody } from './connection-pool.ts';
+import { NodeQueue } from './node-queue.ts';
 import { UndiciClient } from './undici-client.ts';
 
 /** Owns the connections to one worker, or to one address of an external upstream, and chooses the client that sends a request there. */
@@ -52,23 +53,19 @@ export class UpstreamConnections {
     const own = this.#dedicatedClientFor(request);
     if (own !== null) return own;
     if (needsNewConnection) return new UndiciClient(this.endpoint, this.#budget, 'single-use');
-    if (this.#isUsual(request)) {
-      this.#pool ??= new ConnectionPool(this.endpoint, this.#budget);
-      return this.#pool;
-    }
+    if (this.#isUsual(request)) return this.pool;
     this.#undici ??= new UndiciClient(this.endpoint, this.#budget, 'shared');
     return this.#undici;
   }
 
   /** The connections for usual requests. */
-  get poolSize(): number {
-    return this.#pool?.size ?? 0;
+  get pool(): ConnectionPool {
+    this.#pool ??= new ConnectionPool(this.endpoint, this.#budget, () => this.onIdle());
+    return this.#pool;
   }
 
-  openAhead(count: number): void {
-    this.#pool ??= new ConnectionPool(this.endpoint, this.#budget);
-    this.#pool.openAhead(count);
-  }
+  /** Called when connections of the pool have become idle. */
+  protected onIdle(): void {}
 
   #isUsual({ head: { method }, body, settings }: RoutedRequest): boolean {
     const { tls, isExternal } = this.endpoint;
@@ -140,6 +137,7 @@ export class NodeConnections extends UpstreamConnections {
   /** The app's responses to users. */
   readonly responses = { requests: 0, errors: 0 };
   readonly address: string;
+  readonly queue = new NodeQueue(this);
   isLeaving = false;
   /** `inFlight` when the death became known. It shows whether a request ran there alone. */
   inFlightAtDeath: number | null = null;
@@ -159,6 +157,10 @@ export class NodeConnections extends UpstreamConnections {
     super(endpoint, budget);
     this.member = member;
     this.address = address;
+  }
+
+  protected override onIdle(): void {
+    this.queue.serve();
   }
 
   /**
@@ -239,11 +241,12 @@ export class NodeConnectionTable {
   /** The current requests and tunnels of each node. */
   get loads(): ReadonlyMap<string, InFlightLoad> {
     const loads = new Map<string, InFlightLoad>();
-    for (const { member, inFlight, tunnels, responses } of this.#byAddress.values())
+    for (const { member, inFlight, tunnels, responses, queue } of this.#byAddress.values())
       loads.set(member.id, {
         inFlight: inFlight - tunnels,
         tunnels,
         worker: { incarnation: member.incarnation, ...responses },
+        ...(queue.isOverloaded && { isOverloaded: true }),
       });
     return loads;
   }
@@ -259,7 +262,10 @@ export class NodeConnectionTable {
       if (listed !== undefined && formatAddress(listed) === address) {
         const isLeaving = view.leaving.includes(listed.id);
         // The balancer closes idle connections before the worker ends, so that no request races with the close.
-        if (isLeaving && !upstream.isLeaving) upstream.close();
+        if (isLeaving && !upstream.isLeaving) {
+          upstream.queue.turnAwayAll();
+          upstream.close();
+        }
         upstream.isLeaving = isLeaving;
         continue;
       }
@@ -269,17 +275,6 @@ export class NodeConnectionTable {
       upstream.close();
       new InputTimeout(() => void upstream.destroy(), removedMs).unref();
     }
-  }
-
-  /**
-   * During a slow start, gives each member as many connections as the busiest has. Node accepts one connection in each turn of its event
-   * loop, and the turns of a busy worker are long: the last of twenty requests on new connections would wait for twenty of them.
-   */
-  openAhead(view: View): void {
-    if (view.slowStart === undefined) return;
-    const upstreams = view.ring.flatMap((node) => view.members[node] ?? []).map((member) => this.get(member));
-    const count = Math.min(openAheadMax, Math.max(...upstreams.map(({ poolSize }) => poolSize)));
-    for (const upstream of upstreams) upstream.openAhead(count);
   }
 
   async close(): Promise<void> {

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
 import { InputTimeout } from '@limpet/transport';
 import httpProxy from 'http-proxy';
-import { lingeringClose, serveHalfClosed } from '../connection/closing.ts';
+import { closeWhenQuiet, lingeringClose } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -128,8 +128,7 @@ export class WebSocketUpgrade {
       );
       handler.head(head);
       // The upgrade is declined. Reads the socket to notice when the client leaves, because the response may never end.
-      if (!isAborted && head.verdict === undefined)
-        this.socket.once('end', () => serveHalfClosed(this.socket)).resume();
+      if (!isAborted && head.verdict === undefined) this.socket.once('end', () => closeWhenQuiet(this.socket)).resume();
     });
     sent.on('upgrade', (message, upstream: Socket, early) => {
       upstream.on('error', () => {});

@@ -45,13 +45,24 @@ export interface CountedMetric {
 
 export type MetricTable = Readonly<Record<string, CountedMetric>>;
 
+export const latencyBoundsMs: readonly number[] = [
+  0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000,
+];
+
 /** What a balancer counts for each node. */
 export const requestMetrics = {
   latency: {
     name: 'limpet_response_latency_seconds',
     help: 'Time from the head of a request until its response begins.',
     advice: "If it rises, check for a blocked event loop, then for a slow store, then the app's own backends.",
-    bounds: [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000],
+    bounds: latencyBoundsMs,
+  },
+  queueWait: {
+    name: 'limpet_queue_wait_seconds',
+    help: 'Time that requests have waited in the balancer for a busy node.',
+    advice:
+      "If it rises, the node's event loop is busy all the time. Add nodes while processors are idle, or else machines.",
+    bounds: latencyBoundsMs,
   },
   retries: {
     name: 'limpet_retries_total',
@@ -156,8 +167,6 @@ function addDistributions(one: Distribution, other: Distribution): Distribution 
   };
 }
 
-export const latencyBoundsMs: readonly number[] = requestMetrics.latency.bounds;
-
 export interface ProcessUsage {
   /** Since the process started. */
   readonly cpuMs: number;
@@ -182,6 +191,8 @@ export interface NodeCounters extends Counts<typeof requestMetrics> {
   readonly tunnels: number;
   /** What the node's present worker has responded itself. `codes` also has its predecessors' responses, and a balancer's error pages. */
   readonly worker?: WorkerResponses;
+  /** The queue for the node has stood for a second or more. */
+  readonly isOverloaded?: true;
   /** Responses by status code, and by the lane that read the request. */
   readonly codes: readonly (readonly [code: number, fast: number, careful: number])[];
 }

@@ -30,7 +30,7 @@ export function Charts({ points: recent, current, happenings, theme }: ChartsPro
   const [hovered, hover] = useState<number | null>(null);
   const fetched = usePolled<History>(range.path, pollMs);
   const source = range.path === null ? recent : fetched?.ok ? fetched.body.points : null;
-  const { points, bands, requests, errors, latency } = useMemo(
+  const { points, bands, requests, errors, latency, queueWait } = useMemo(
     () => dataOf(source ?? [], range.seconds),
     [source, range],
   );
@@ -40,7 +40,6 @@ export function Charts({ points: recent, current, happenings, theme }: ChartsPro
   const total = pointed?.total ?? current;
   const shared = { deaths: () => deaths.current, spanSeconds: range.seconds, hover };
   const styleKey = `${theme} ${range.name}`;
-  const msOf = (name: 'p50' | 'p99'): string => (total.latencyMs ? formatMs(total.latencyMs[name]) : '–');
   return (
     <section class="card" aria-label="Traffic">
       <header>
@@ -80,17 +79,23 @@ export function Charts({ points: recent, current, happenings, theme }: ChartsPro
             label={`Responses with 4xx and 5xx in the last ${range.name}`}
           />
         </div>
-        <div>
-          <Caption title="Latency">
-            <i class="dashed" /> p50 <b>{msOf('p50')}</b> <i /> p99 <b>{msOf('p99')}</b>
-          </Caption>
-          <Chart
-            data={latency}
-            options={() => ({ ...frame(shared, 'ms'), series: pairSeries('accent') })}
-            styleKey={styleKey}
-            label={`Latency in the last ${range.name}`}
-          />
-        </div>
+        {[
+          { title: 'Latency', data: latency, now: total.latencyMs },
+          { title: 'Wait in the queue', data: queueWait, now: total.queueWaitMs },
+        ].map(({ title, data, now }) => (
+          <div key={title}>
+            <Caption title={title}>
+              <i class="dashed" /> p50 <b>{now ? formatMs(now.p50) : '–'}</b> <i /> p99{' '}
+              <b>{now ? formatMs(now.p99) : '–'}</b>
+            </Caption>
+            <Chart
+              data={data}
+              options={() => ({ ...frame(shared, 'ms'), series: pairSeries('accent') })}
+              styleKey={styleKey}
+              label={`${title} in the last ${range.name}`}
+            />
+          </div>
+        ))}
       </div>
     </section>
   );
@@ -120,6 +125,11 @@ function dataOf(all: readonly HistoryPoint[], seconds: number) {
       points,
       (total) => total.clientErrorsPerSecond,
       (total) => (hasErrors ? total.errorsPerSecond : null),
+    ),
+    queueWait: linesOf(
+      points,
+      (total) => total.queueWaitMs?.p50 ?? null,
+      (total) => total.queueWaitMs?.p99 ?? null,
     ),
     latency: linesOf(
       points,

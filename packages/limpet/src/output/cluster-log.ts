@@ -118,6 +118,8 @@ function formatEvent(
       return formatReload(event.differences).map(printable);
     case 'health':
       return [screen.paint('yellow', event.message)];
+    case 'overload':
+      return [screen.paint(event.change === 'ended' ? 'green' : 'yellow', event.message)];
     case 'upstream':
       return [screen.paint(event.change === 'up' || event.change === 'readmitted' ? 'green' : 'yellow', event.message)];
     case 'sessions-loaded':
@@ -152,6 +154,7 @@ const levels: { readonly [kind in ClusterEvent['kind']]?: LogLevel } = {
   'all-failed': 'error',
   'balancer-died': 'warn',
   health: 'warn',
+  overload: 'warn',
   'sessions-set-aside': 'warn',
   warning: 'warn',
 };

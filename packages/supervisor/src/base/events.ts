@@ -139,6 +139,13 @@ export type ClusterEvent =
       readonly guard: KillGuard | null;
       readonly message: string;
     }
+  /** Requests have begun to wait long for these nodes, or no longer do. */
+  | {
+      readonly kind: 'overload';
+      readonly change: 'began' | 'ended';
+      readonly nodes: readonly string[];
+      readonly message: string;
+    }
   /** Progress of an operation, such as a drain or a restart. */
   | {
       readonly kind: 'operation';

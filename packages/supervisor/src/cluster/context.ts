@@ -7,6 +7,7 @@ import { defer } from '../base/waiting.ts';
 import { ClusterMetrics } from '../metrics/cluster-metrics.ts';
 import { EarlyErrors } from '../metrics/early-errors.ts';
 import { AppMemoryWatch, AppSessionsWatch, FullNodes } from '../metrics/findings.ts';
+import { OverloadWatch } from '../metrics/overload.ts';
 import { Rates } from '../metrics/rates.ts';
 import { VersionTotals } from '../metrics/version-totals.ts';
 import { Balancers } from '../processes/balancers.ts';
@@ -96,6 +97,7 @@ export interface ClusterContext
   readonly rates: Rates;
   readonly versionTotals: VersionTotals;
   readonly earlyErrors: EarlyErrors;
+  readonly overload: OverloadWatch;
   readonly fullNodes: FullNodes;
   readonly appSessions: AppSessionsWatch;
   readonly appMemory: AppMemoryWatch;
@@ -174,6 +176,7 @@ export function createContext(
     rates: new Rates(figures),
     versionTotals: new VersionTotals(figures),
     earlyErrors: new EarlyErrors(figures, options, warn),
+    overload: new OverloadWatch(),
     fullNodes: new FullNodes(options, warn),
     appSessions: new AppSessionsWatch(warn, run.appSecrets),
     appMemory: new AppMemoryWatch({ workers, desired }),

@@ -1,4 +1,5 @@
 import { LimpetError, Repository } from '@limpet/core';
+import { availableProcessors } from '@limpet/transport';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -10,6 +11,8 @@ import { runQuery } from './queries.ts';
 import { markFormerServers } from './restart-advice.ts';
 import { checkServing, joinWorker, stepMembership } from './view-change.ts';
 import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
+
+const processors = availableProcessors();
 
 /** After this time without a request, processes are polled less often. */
 const calmFromMs = 5_000;
@@ -178,6 +181,9 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       stepMembership(cluster, { kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
       cluster.balancers.refusals.record(message.refusals);
       cluster.rebalancer.recordUserLoad(peer.name, message.users);
+      const capacity = { nodes: cluster.views.view?.ring.length ?? 0, processors };
+      const overload = cluster.overload.record(message.nodes, capacity, performance.now());
+      if (overload !== null) cluster.emit(overload);
       cluster.environment.watch.isCalm = cluster.figures.calmMs > calmFromMs;
       return;
     }

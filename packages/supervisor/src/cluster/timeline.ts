@@ -103,6 +103,8 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
       return { kind: kindOf[event.change], node: event.node, text: event.openMessage ?? event.message };
     case 'health':
       return { kind: 'health', node: event.node, text: event.message, recovered: event.change === 'cleared' };
+    case 'overload':
+      return { kind: 'health', node: null, text: event.message, recovered: event.change === 'ended' };
     case 'upstream':
       return {
         kind: 'health',

@@ -1,4 +1,4 @@
-import { formatUpstream } from '@limpet/core';
+import { formatUpstream, latencyBoundsMs } from '@limpet/core';
 import type { BalancerFigures, HistoryPoint, HistoryRange, NodeFigures, TrafficRates } from '../base/api-types.ts';
 import type { ClusterMetrics, CurrentUsage } from './cluster-metrics.ts';
 import { type NodeTraffic, quantile, round } from './traffic.ts';
@@ -134,6 +134,7 @@ function pointOf(before: RateSample, now: RateSample): HistoryPoint {
 function ratesOf(was: NodeTraffic | undefined, is: NodeTraffic, seconds: number): TrafficRates {
   if (was === undefined) return idle;
   const buckets = is.buckets.map((count, at) => count - (was.buckets[at] ?? 0));
+  const queued = is.queueBuckets.map((count, at) => count - (was.queueBuckets[at] ?? 0));
   // To thousandths, so that a single error in the longest interval does not become 0.
   const rateOf = (count: number): number => Math.round((1_000 * count) / seconds) / 1_000;
   return {
@@ -143,7 +144,14 @@ function ratesOf(was: NodeTraffic | undefined, is: NodeTraffic, seconds: number)
     latencyMs: buckets.some((count) => count > 0)
       ? { p50: quantile(buckets, 0.5), p99: quantile(buckets, 0.99) }
       : null,
+    ...(queued.some((count) => count > 0) && { queueWaitMs: { p50: waitOf(queued, 0.5), p99: waitOf(queued, 0.99) } }),
   };
+}
+
+/** Nearly all requests of the first bucket have not waited at all, so it is not interpolated. */
+function waitOf(buckets: readonly number[], share: number): number {
+  const ms = quantile(buckets, share);
+  return ms <= (latencyBoundsMs[0] ?? 0) ? 0 : ms;
 }
 
 function balancerFigures(name: string, before: RateSample, now: RateSample): BalancerFigures {

@@ -1,4 +1,11 @@
-import { addCounts, latencyBoundsMs, type NodeCounters, requestMetrics, type WorkerResponses } from '@limpet/core';
+import {
+  addCounts,
+  latencyBoundsMs,
+  type NodeCounters,
+  noCounts,
+  requestMetrics,
+  type WorkerResponses,
+} from '@limpet/core';
 
 /** Adds up counters that restart at zero with each incarnation. */
 export class CumulativeTotals<Counted> {
@@ -35,6 +42,8 @@ export interface NodeTraffic {
   readonly errors: number;
   /** How many requests took at most `latencyBoundsMs[i]` and more than the bound before; the last: more than all bounds. */
   readonly buckets: readonly number[];
+  /** The same for the time that they waited in the node's queue. */
+  readonly queueBuckets: readonly number[];
   /** Attempts beyond the first one, of requests that ended at this node. */
   readonly retries: number;
   /** Those of them that went to another node than the attempt before. */
@@ -53,12 +62,13 @@ export const noTraffic: NodeTraffic = {
   clientErrors: 0,
   errors: 0,
   buckets: [],
+  queueBuckets: [],
   retries: 0,
   failovers: 0,
   inFlight: 0,
 };
 
-export function trafficOf({ codes, latency, retries, failovers, inFlight }: NodeCounters): NodeTraffic {
+export function trafficOf({ codes, latency, queueWait, retries, failovers, inFlight }: NodeCounters): NodeTraffic {
   const answered = (from: number): number =>
     codes.reduce((sum, [code, fast, careful]) => (code >= from ? sum + fast + careful : sum), 0);
   return {
@@ -66,6 +76,7 @@ export function trafficOf({ codes, latency, retries, failovers, inFlight }: Node
     clientErrors: answered(400) - answered(500),
     errors: answered(500),
     buckets: latency.counts,
+    queueBuckets: queueWait.counts,
     retries,
     failovers,
     inFlight,
@@ -89,6 +100,8 @@ export function quantile(buckets: readonly number[], share: number): number {
 /** To hundredths. */
 export const round = (value: number): number => Math.round(value * 100) / 100;
 
+const nothingCounted = noCounts(requestMetrics);
+
 type BalancerCounters = readonly NodeCounters[];
 
 /** The balancers' counters, over all their incarnations. */
@@ -103,7 +116,11 @@ export class TrafficTotals {
       totals = new CumulativeTotals<BalancerCounters>([], addReports);
       this.#totals.set(balancer, totals);
     }
-    totals.record(incarnation, nodes);
+    // A balancer of an earlier release does not report the newer counters.
+    totals.record(
+      incarnation,
+      nodes.map((counters) => ({ ...nothingCounted, ...counters })),
+    );
     this.#present.set(balancer, nodes);
   }
 

@@ -232,6 +232,7 @@ describe('upstreams', () => {
       retries: 0,
       failovers: 0,
       exceptions: 0,
+      queueWait: { counts: [], sum: 0 },
       latency: { counts: [0, 10], sum: 15 },
     };
     const codes = [

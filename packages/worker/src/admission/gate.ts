@@ -161,8 +161,8 @@ export class Gate {
   get missingBytes(): number {
     const response = this.#gated?.response as FramedResponse | null | undefined;
     const length = response?._contentLength ?? null;
-    // A closed connection has not taken the bytes that the app wrote.
-    if (this.#cut || this.#socket.destroyed) return 0;
+    // A closed connection has not taken the bytes that the app wrote. After a failed write, Node destroys it only after `finish`.
+    if (this.#cut || this.#socket.destroyed || this.#socket.errored) return 0;
     if (response?._hasBody !== true || response.chunkedEncoding || length === null) return 0;
     return Math.max(0, length - (this.#socket.bytesWritten - this.#bytesBefore - (response._header?.length ?? 0)));
   }

@@ -15,6 +15,7 @@ import {
   RequestAdmission,
   type RequestAdmissionOptions,
 } from './admission.ts';
+import { isClosedByPeer } from './closed-peer.ts';
 import { Gate, type GatedRequest, type UpgradeObserver } from './gate.ts';
 import type { LastProcessCookie } from './last-process-cookie.ts';
 
@@ -180,6 +181,7 @@ export class AppRequestHandler implements ServerInterceptor {
     }
     const arrival = this.#arrive(req, res, req.socket, proceed);
     if (arrival !== null) {
+      if (isClosedByPeer(req.socket)) req.socket.destroy();
       if (!req.socket.destroyed) this.admission.admit(arrival);
       return;
     }
@@ -192,7 +194,8 @@ export class AppRequestHandler implements ServerInterceptor {
     socket.on('error', () => {});
     const arrival = this.#arrive(req, null, socket, proceed);
     if (arrival !== null) {
-      this.admission.admit(arrival);
+      if (isClosedByPeer(req.socket)) socket.destroy();
+      else this.admission.admit(arrival);
       return;
     }
     socket.end('HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');

@@ -1,0 +1,71 @@
+import type { NodeCounters } from '@limpet/core';
+import type { ClusterEvent } from '../base/events.ts';
+
+/** An overload has ended when no balancer has reported it for this long. So a load at the limit prints no line each second. */
+const calmMs = 3_000;
+
+/** What decides which remedy helps. */
+export interface Capacity {
+  /** The nodes in the ring. */
+  readonly nodes: number;
+  readonly processors: number;
+}
+
+export type OverloadEvent = Extract<ClusterEvent, { kind: 'overload' }>;
+
+/** Turns the balancers' reports of standing queues into one event when an overload begins, and one when it ends. */
+export class OverloadWatch {
+  /** The nodes that have been overloaded since the overload began. Empty if there is none. */
+  readonly #nodes = new Set<string>();
+  #beganAtMs = 0;
+  #seenAtMs = 0;
+  #isAnnounced = false;
+
+  /** Call for each report of a balancer. An overload is announced at its second report, when the queues of all busy nodes have stood. */
+  record(
+    report: readonly Pick<NodeCounters, 'node' | 'isOverloaded'>[],
+    capacity: Capacity,
+    nowMs: number,
+  ): OverloadEvent | null {
+    const overloaded = report.flatMap(({ node, isOverloaded }) => (isOverloaded && node !== null ? [node] : []));
+    if (overloaded.length === 0) return nowMs - this.#seenAtMs >= calmMs ? this.#end() : null;
+    const isFirst = this.#nodes.size === 0;
+    if (isFirst) this.#beganAtMs = nowMs;
+    this.#seenAtMs = nowMs;
+    for (const node of overloaded) this.#nodes.add(node);
+    if (isFirst || this.#isAnnounced) return null;
+    this.#isAnnounced = true;
+    const nodes = this.#sortedNodes;
+    const message = `${listOf(nodes)} ${nodes.length === 1 ? 'is' : 'are'} overloaded: requests wait in the balancer, because the app keeps the event loop busy. ${remedyFor(nodes.length, capacity)}`;
+    return { kind: 'overload', change: 'began', nodes, message };
+  }
+
+  #end(): OverloadEvent | null {
+    const [nodes, wasAnnounced] = [this.#sortedNodes, this.#isAnnounced];
+    this.#nodes.clear();
+    this.#isAnnounced = false;
+    if (!wasAnnounced) return null;
+    // The queue had stood for a second at the first report.
+    const seconds = Math.round((this.#seenAtMs - this.#beganAtMs) / 1_000) + 1;
+    return {
+      kind: 'overload',
+      change: 'ended',
+      nodes,
+      message: `the overload of ${listOf(nodes)} has ended after ${seconds} s`,
+    };
+  }
+
+  get #sortedNodes(): readonly string[] {
+    return [...this.#nodes].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  }
+}
+
+function remedyFor(overloaded: number, { nodes, processors }: Capacity): string {
+  if (overloaded < nodes) return 'The other nodes keep up. With --rebalance, Limpet moves busy users to them';
+  if (nodes < processors)
+    return `The machine has ${processors} processors: if the app can run in more processes, use them with limpet scale ${processors}`;
+  return 'Every processor has a node already, so only cheaper pages or more processors help';
+}
+
+const listOf = (nodes: readonly string[]): string =>
+  nodes.length < 2 ? nodes.join('') : `${nodes.slice(0, -1).join(', ')} and ${nodes.at(-1)}`;

@@ -1,0 +1,20 @@
+// An unchanged Express app. A page waits `wait` ms, as for a database, and then keeps the processor busy for `cpu` ms. A poll never ends.
+import express from 'express';
+import session from 'express-session';
+import { WebSocketServer } from 'ws';
+
+const app = express();
+app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID' }));
+app.get('/page', ({ query }, res) => {
+  const render = () => {
+    for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );
+    res.send('page');
+  };
+  if (query.wait === undefined) render();
+  else setTimeout(render, Number(query.wait));
+});
+app.get('/poll', () => {});
+app.all('/', (req, res) => req.resume().on('end', () => res.send('ok')));
+const server = app.listen(process.env.SOCKET ?? process.env.PORT, () => process.send?.(server.address()));
+server.keepAliveTimeout = 0;
+new WebSocketServer({ server });

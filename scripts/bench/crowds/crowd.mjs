@@ -1,0 +1,69 @@
+// Users arrive at once, each on a new connection, and click without a pause. If all were served in turn, each click would take the fair wait:
+// the number of users divided by the clicks a second. Beside them, a WebSocket and an upload begin ten times a second.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { percentile, printTable } from '../cluster.mjs';
+import { Connection, clickFor, signIn } from './client.mjs';
+import { measureSides, selectCases } from './sides.mjs';
+
+const cases = {
+  usual: { about: '500 users, pages of 1 ms', users: 500, query: 'cpu=1' },
+  large: { about: '2,000 users, pages of 1 ms', users: 2_000, query: 'cpu=1' },
+  slow: { about: '500 users, pages of 20 ms', users: 500, query: 'cpu=20', forMs: 20_000 },
+  database: { about: '2,000 users, pages of 1 ms after a wait of 500 ms', users: 2_000, query: 'cpu=1&wait=500' },
+  polls: { about: '500 users, pages of 1 ms, and 3,000 long polls', users: 500, query: 'cpu=1', polls: 3_000 },
+};
+
+const upgrade =
+  'connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n';
+const upload = `content-length: 100000\r\n\r\n${'x'.repeat(100_000)}`;
+/** A side that has served nothing for this long after the crowd's end is given up. */
+const hangMs = 60_000;
+
+/** The waits of WebSockets and uploads that begin during `forMs`. That of a failed one is infinite. */
+async function visitFor(port, cookies, forMs) {
+  const visit = async (target, rest, status, cookie) => {
+    const [connection, beganAt] = [new Connection(port), performance.now()];
+    const response = await connection.ask(target, cookie, rest);
+    connection.close();
+    return response.status === status ? performance.now() - beganAt : Number.POSITIVE_INFINITY;
+  };
+  const visits = [];
+  for (const endsAt = performance.now() + forMs; performance.now() < endsAt; await sleep(200)) {
+    const cookie = cookies[visits.length % cookies.length];
+    visits.push(visit('GET /', upgrade, 101, cookie), visit('POST /', upload, 200, cookie));
+  }
+  return Promise.all(visits);
+}
+
+async function measure(port, { users, query, polls = 0, forMs = 12_000 }) {
+  const cookies = await signIn(port, users + polls);
+  const polling = [];
+  for (const cookie of cookies.splice(users)) {
+    polling.push(new Connection(port));
+    void polling.at(-1).ask('GET /poll', cookie);
+    await sleep(1);
+  }
+  const load = Promise.all([clickFor(port, cookies, `/page?${query}`, forMs), visitFor(port, cookies, forMs)]);
+  const result = await Promise.race([load, sleep(forMs + hangMs, null, { ref: false })]);
+  for (const connection of polling) connection.close();
+  if (result === null) {
+    await Promise.race([load, sleep(1_000)]);
+    return `some users still wait after ${(forMs + hangMs) / 1_000} s`;
+  }
+  const [{ waits, failed, tookMs }, visits] = result;
+  const perSecond = (1_000 * waits.length) / tookMs;
+  const [fairMs, slowestMs] = [(1_000 * users) / perSecond, percentile(waits, 1)];
+  const figures = [slowestMs.toFixed(0), fairMs.toFixed(0), `${(slowestMs / fairMs).toFixed(1)} ×`];
+  return [...figures, perSecond.toFixed(0), failed, percentile(visits, 1).toFixed(0)].map(column).join('');
+}
+
+const column = (text) => String(text).padStart(12);
+
+export async function benchCrowd() {
+  const head = ['slowest, ms', 'fair, ms', 'ratio', 'clicks/s', 'failed', 'others, ms'].map(column).join('');
+  for (const [, load] of selectCases(cases))
+    printTable(`a crowd, Node ${process.version}, 2 workers: ${load.about}`, [
+      ['', head],
+      ...(await measureSides((port) => measure(port, load))),
+    ]);
+}

@@ -1,0 +1,58 @@
+// Clicks arrive at 1.5 times the side's own capacity for 20 s, and then at half of it. A user gives up after 3 s, and closes the connection.
+// The site is calm again when no later click takes more than a second.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { printTable } from '../cluster.mjs';
+import { Connection, clickFor, signIn } from './client.mjs';
+import { measureSides, selectCases } from './sides.mjs';
+
+/** `clients`: how many keep the app busy while its capacity is measured. */
+const cases = {
+  usual: { about: 'pages of 2 ms', query: 'cpu=2', clients: 24 },
+  slow: { about: 'pages of 20 ms', query: 'cpu=20', clients: 24 },
+  database: { about: 'pages of 2 ms after a wait of 500 ms', query: 'cpu=2&wait=500', clients: 700 },
+};
+const [overloadMs, afterMs, timeoutMs, calmMs] = [20_000, 15_000, 3_000, 1_000];
+
+async function measure(port, { query, clients }) {
+  const path = `/page?${query}`;
+  const cookies = await signIn(port, 2_000);
+  await clickFor(port, cookies.slice(0, 24), path, 2_000);
+  // The mean wait gives the capacity without the ramps at both ends (Little's law).
+  const { waits } = await clickFor(port, cookies.slice(0, clients), path, 8_000);
+  const steady = waits.slice(waits.length / 2, -clients);
+  const capacity = (1_000 * clients * steady.length) / steady.reduce((sum, ms) => sum + ms, 0);
+  const idle = [];
+  const beganAt = performance.now();
+  const click = async (dueMs, cookie) => {
+    while (idle.at(-1)?.isClosed) idle.pop();
+    const connection = idle.pop() ?? new Connection(port);
+    const timer = setTimeout(() => connection.close(), timeoutMs);
+    const { status } = await connection.ask(`GET ${path}`, cookie);
+    clearTimeout(timer);
+    idle.push(connection);
+    return { dueMs, doneMs: performance.now() - beganAt, isServed: status === 200 };
+  };
+  const clicks = [];
+  for (let dueMs = 0; dueMs < overloadMs + afterMs; dueMs += 1_000 / (capacity * (dueMs < overloadMs ? 1.5 : 0.5))) {
+    while (performance.now() - beganAt < dueMs) await sleep(2);
+    clicks.push(click(dueMs, cookies[clicks.length % cookies.length]));
+  }
+  const all = await Promise.all(clicks);
+  for (const connection of idle) connection.close();
+  const served = all.filter(({ doneMs, isServed }) => isServed && doneMs < overloadMs).length;
+  const lastBad = all.findLast(({ dueMs, doneMs, isServed }) => !isServed || doneMs - dueMs > calmMs);
+  const calmAfterMs = Math.max(0, (lastBad?.dueMs ?? 0) - overloadMs);
+  const share = (100 * served) / ((capacity * overloadMs) / 1_000);
+  return [capacity.toFixed(0), `${share.toFixed(0)} %`, `${(calmAfterMs / 1_000).toFixed(1)} s`].map(column).join('');
+}
+
+const column = (text) => text.padStart(18);
+
+export async function benchOverload() {
+  const head = ['capacity, 1/s', 'served in time', 'calm again after'].map(column).join('');
+  for (const [, load] of selectCases(cases))
+    printTable(`an overload, Node ${process.version}, 2 workers: ${load.about}`, [
+      ['', head],
+      ...(await measureSides((port) => measure(port, load))),
+    ]);
+}

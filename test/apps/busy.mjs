@@ -1,0 +1,33 @@
+// An unchanged app whose event loop can be kept busy, and which lists the requests that it has seen.
+import { existsSync, writeFileSync } from 'node:fs';
+import express from 'express';
+import session from 'express-session';
+import { WebSocketServer } from 'ws';
+
+const seen = [];
+let pages = 0;
+const app = express();
+app.use((req, _, next) => {
+  if (req.query.name !== undefined) seen.push(req.query.name);
+  next();
+});
+// Blocks the event loop until the file `<file>.end` exists.
+app.get('/block', ({ query: { file } }, res) => {
+  writeFileSync(file, '');
+  while (!existsSync(`${file}.end`)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  res.end('done');
+});
+app.use(session({ secret: 'busy', resave: false, saveUninitialized: true }));
+app.get('/page', (req, res) => {
+  for (const endsAt = performance.now() + Number(req.query.ms); performance.now() < endsAt; );
+  pages += 1;
+  res.send('page'.repeat(100));
+});
+app.get('/print', (_, res) => process.stderr.write('printed\n', () => res.end()));
+app.get('/poll', () => {});
+app.post('/count', (req, res) => {
+  req.session.count = (req.session.count ?? 0) + 1;
+  res.json({ count: req.session.count, node: process.env.LIMPET_NODE });
+});
+app.all('/', (req, res) => req.resume().on('end', () => res.json({ seen, pages })));
+new WebSocketServer({ server: app.listen(process.env.PORT) });

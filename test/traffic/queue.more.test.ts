@@ -1,0 +1,185 @@
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { beforeAll, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { Client, fetchOnce } from '../support/client.ts';
+import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
+import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
+
+const app = fileURLToPath(new URL('../apps/busy.mjs', import.meta.url));
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  cluster = await startClusterForFile({ app, nodes: 1, flags: ['--health-path', '/health'] });
+});
+
+/** Sends a request on a connection of its own. */
+async function send(target: string, cookie = ''): Promise<Socket> {
+  const socket = connect(Number(new URL(cluster.url).port), '127.0.0.1').on('error', () => {});
+  await once(socket, 'connect');
+  socket.write(`${target} HTTP/1.1\r\nhost: localhost\r\ncookie: ${cookie}\r\ncontent-length: 0\r\n\r\n`);
+  return socket.resume();
+}
+
+async function seenOf(kind: string): Promise<readonly string[]> {
+  const { seen } = (await fetchOnce(cluster.url)).json() as { seen: string[] };
+  return seen.filter((name) => name.startsWith(kind));
+}
+
+/** Blocks the event loop of the user's node until the result is called. */
+async function block({ folder }: SpawnedCluster, user: Client): Promise<() => Promise<unknown>> {
+  const file = join(folder, randomUUID());
+  const response = user.get(`/block?file=${file}`);
+  await waitUntil(() => existsSync(file), { what: 'the app to block' });
+  return () => {
+    writeFileSync(`${file}.end`, '');
+    return response;
+  };
+}
+
+async function readMetric({ adminUrl }: SpawnedCluster, name: string): Promise<number> {
+  const lines = (await fetchOnce(`${adminUrl}/metrics`)).body.split('\n');
+  return lines.reduce((sum, line) => sum + (line.startsWith(`${name}{`) ? Number(line.split(' ').at(-1)) : 0), 0);
+}
+
+const untilInFlight = (at: SpawnedCluster, count: number): Promise<boolean> =>
+  waitUntil(async () => (await readMetric(at, 'limpet_requests_in_flight')) === count, {
+    what: `${count} requests in flight`,
+    every: statusEveryMs,
+  });
+
+const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+
+test('holds no long poll back, however many there are', async () => {
+  const polls = await Promise.all(times(700, (at) => send(`GET /poll?name=poll${at}`)));
+  await waitUntil(async () => (await seenOf('poll')).length === 700, { what: 'the app to have all polls' });
+  for (const poll of polls) poll.resetAndDestroy();
+  await untilInFlight(cluster, 0);
+});
+
+test('runs no request whose client has left, whether it was in the queue or in a socket of the worker, but runs a beacon', async () => {
+  const user = new Client(cluster.url);
+  await Promise.all(times(20, () => fetchOnce(`${cluster.url}/page?ms=1`)));
+  const unblock = await block(cluster, user);
+  (await send('POST /?name=beacon1')).destroy();
+  const leaving = await Promise.all(times(300, (at) => send(`${at % 2 === 0 ? 'GET' : 'POST'} /?name=gone${at}`)));
+  (await send('POST /?name=beacon2')).destroy();
+  await untilInFlight(cluster, 303);
+  // A client that leaves sooner counts as the sender of a beacon.
+  await sleep(300);
+  for (const socket of leaving) socket.destroy();
+  await untilInFlight(cluster, 3);
+  await unblock();
+  await waitUntil(async () => (await seenOf('beacon')).length === 2, { what: 'both beacons' });
+  expect(await seenOf('gone')).toEqual([]);
+  user.close();
+});
+
+test('does not blame the app for a short response if the client has left while its handler ran', async () => {
+  const file = join(cluster.folder, randomUUID());
+  const socket = await send(`GET /block?file=${file}`);
+  await waitUntil(() => existsSync(file), { what: 'the app to block' });
+  await untilInFlight(cluster, 1);
+  socket.resetAndDestroy();
+  await untilInFlight(cluster, 0);
+  writeFileSync(`${file}.end`, '');
+  await fetchOnce(`${cluster.url}/print`);
+  await waitUntil(() => cluster.output().includes('printed'), { what: "the app's later output" });
+  expect(cluster.output()).not.toContain('Content-Length');
+});
+
+test('lets a new client, an upload and a WebSocket wait for a crowd only about once', async () => {
+  const crowd = times(100, () => new Client(cluster.url));
+  let [pages, isOver] = [0, false];
+  const clicking = crowd.map(async (user) => {
+    for (; !isOver; pages++) expect((await user.get('/page?ms=2')).status).toBe(200);
+    user.close();
+  });
+  await waitUntil(() => pages > 300, { what: 'the crowd to click' });
+  const pagesDuring = async (act: () => Promise<unknown>): Promise<number> => {
+    const before = pages;
+    await act();
+    return pages - before;
+  };
+  const open = async (): Promise<void> => {
+    const socket = new WebSocket(cluster.url.replace('http', 'ws'));
+    await once(socket, 'open');
+    socket.terminate();
+  };
+  const upload = (): Promise<unknown> => fetchOnce(cluster.url, { method: 'POST', body: 'x'.repeat(70_000) });
+  const waits = await Promise.all(
+    times(30, (at) => pagesDuring([open, upload, () => fetchOnce(cluster.url)][at % 3] ?? open)),
+  );
+  isOver = true;
+  await Promise.all(clicking);
+  // At one connection in each turn, the last would wait for 30 rounds of the crowd.
+  expect(Math.max(...waits)).toBeLessThan(6 * crowd.length);
+});
+
+test('says when an overload begins and ends, serves the newest meanwhile, and kills nobody', async () => {
+  const overloads = () => cluster.events.filter(({ event }) => event === 'overload');
+  const waitedBefore = await readMetric(cluster, 'limpet_queue_wait_seconds_sum');
+  const outputBefore = cluster.output().length;
+  const waiting = new Set<Socket>();
+  const served: number[] = [];
+  const click = async (at: number): Promise<void> => {
+    const socket = await send('GET /page?ms=20', `user=${at}`);
+    waiting.add(socket);
+    socket.once('data', () => served.push(at) && socket.destroy());
+    socket.once('close', () => waiting.delete(socket));
+    setTimeout(() => socket.destroy(), 2_000).unref();
+  };
+  let clicks = 0;
+  const load = setInterval(() => times(2, () => click(clicks++)), 20);
+  try {
+    await waitUntil(() => overloads().at(-1)?.change === 'began', { what: 'the overload to be reported' });
+    expect((await fetchOnce(`${cluster.url}/health`)).status).toBe(200);
+    // In order of arrival, a click would be served about 200 clicks later, or never.
+    await waitUntil(() => waiting.size > 80 && served.some((at) => at > clicks - 60), {
+      what: 'a new click to overtake',
+    });
+  } finally {
+    clearInterval(load);
+  }
+  await waitUntil(() => waiting.size === 0 && overloads().at(-1)?.change === 'ended', { what: 'the overload to end' });
+  expect(overloads().slice(-2)).toMatchObject([{ change: 'began', nodes: ['n1'] }, { change: 'ended' }]);
+  expect(await readMetric(cluster, 'limpet_queue_wait_seconds_sum')).toBeGreaterThan(waitedBefore + 1);
+  expect(cluster.output().slice(outputBefore)).not.toMatch(/Content-Length|hanging|died/);
+});
+
+/** Stops the user's node, and sends a request that it does not accept. All later requests wait in the queue. */
+async function stopNodeOf(at: SpawnedCluster, user: Client): Promise<string> {
+  const node = String((await user.post('/count')).json().node);
+  await at.kill(node, 'SIGSTOP');
+  for (const _ of [1, 2]) user.get('/').catch(() => {});
+  await untilInFlight(at, 2);
+  return node;
+}
+
+test('sends the POSTs that have waited for a killed worker to its buddy, whatever their size', async () => {
+  const pair = await startCluster({ app, nodes: 2 });
+  const user = new Client(pair.url);
+  const node = await stopNodeOf(pair, user);
+  const posts = Promise.all(times(10, () => user.post('/count', 'x'.repeat(40_000))));
+  await untilInFlight(pair, 12);
+  // The supervisor kills a stopped worker by itself.
+  const counts = (await posts).map((response) => response.json());
+  expect(counts.map(({ count }) => Number(count)).sort((a, b) => a - b)).toEqual(times(10, (at) => at + 2));
+  expect(counts.map((one) => one.node)).not.toContain(node);
+  user.close();
+});
+
+test('refuses a request as not executed when it has waited for the whole --response-timeout', async () => {
+  const single = await startCluster({ app, nodes: 1, flags: ['--response-timeout', '4s'] });
+  const user = new Client(single.url);
+  const node = await stopNodeOf(single, user);
+  const { status, outcome, headers } = await user.post('/count');
+  expect([status, outcome, headers['retry-after']]).toEqual([503, 'not-executed', '1']);
+  await single.kill(node, 'SIGCONT');
+  expect((await user.post('/count')).json().count).toBe(2);
+  user.close();
+});
