@@ -11,7 +11,7 @@ import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../apps/busy.mjs', import.meta.url));
+const app = fileURLToPath(new URL('busy-app.mjs', import.meta.url));
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 1, flags: ['--health-path', '/health'] });
