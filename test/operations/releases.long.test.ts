@@ -50,6 +50,7 @@ describe('release folders', () => {
     const env = {
       ...identity,
       OVER: '0s',
+      PATH: `${join(site, 'bin')}:${process.env.PATH}`,
       LIMPET_RUN_DIR: join(site, '.limpet'),
       npm_config_offline: 'true',
       npm_config_audit: 'false',
@@ -76,6 +77,7 @@ describe('release folders', () => {
       return sh(`git add -A && git commit -qm ${release}\n${push}`);
     };
     await sh(`git init -qb main && npm install --package-lock-only
+      mkdir ${site}/bin && ln -s ${repository}bin/limpet.js ${site}/bin/limpet
       git init --bare ${site}/repo.git && git remote add production ${site}/repo.git
       install ${repository}docs/deploy/post-receive ${site}/repo.git/hooks/`);
     await commit('first');

@@ -13,7 +13,7 @@ import { waitUntil } from '../support/wait-until.ts';
 const script = join(repositoryRoot, 'scripts/checks/test-host.sh');
 const cache = join(repositoryRoot, 'node_modules/.cache');
 /** The tarballs of earlier releases in `/srv`, with their commits. `former` is the last without `limpet service`. */
-const earlierReleases = { former: '6861805b', '0.2.0': '41f231de' };
+const earlierReleases = { former: '6861805b', '0.2.0': '41f231de', '0.3.0': '8793bb1c' };
 /** What shop.mjs needs besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
 const shopPackages = { dotenv: '^17.0.0', libsql: '^0.5.0' };
 /** For a download of Debian, or a build of the former release. */

@@ -66,7 +66,7 @@ describe('a new machine', () => {
   /** A release greets with its name in place of "visit". */
   const commit = (name: string): Promise<string> =>
     inWork(`sed s/'visit '/'${name} '/ /srv/shop/app.mjs >app.mjs\ngit add -A\ngit commit -qm ${name}`);
-  const push = (): Promise<string> => inWork('git push production main 2>&1');
+  const push = (flags = ''): Promise<string> => inWork(`git push ${flags} production main 2>&1`);
 
   test('serves with TLS, and keeps a session over a kill and a restart', async () => {
     expect(await host.run(startService)).toContain('shop serves on 127.0.0.1:8080');
@@ -161,7 +161,7 @@ describe('a new machine', () => {
     for (let count = 1; count <= 11; count++) {
       await commit(`push${count}`);
       if (count === 2) await host.run(restart);
-      output += await push();
+      output += await push('-o leave=notes.txt -o leave=package-lock.json');
     }
     await expectOwnFiles('pruned');
     const left = kept.replace('/releases/', '/left/');

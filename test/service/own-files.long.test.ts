@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { appAt } from './app.ts';
 import { setupMs, TestHost, tarballName } from './host.ts';
 
 /* Services of apps with a private .env, uploads and SQLite, on one host. Each has its own name and ports. */
@@ -7,44 +8,6 @@ const host = new TestHost();
 beforeAll(() => host.boot().then(() => host.run('apt-get install -y git')), setupMs);
 afterAll(() => host.remove());
 
-/** The app of test/service/shop.mjs, in a folder of the host. */
-function appAt(folder: string, port: number) {
-  const name = folder.split('/').at(-1);
-  const inFolder = (lines: string): string => `cd ${folder}\n${lines}`;
-  const curl = (path: string, flags = ''): Promise<string> =>
-    host.run(`curl -sS -m 60 -b ~/${name}.jar -c ~/${name}.jar ${flags} http://127.0.0.1:${port}${path}`);
-  return {
-    install: `npx limpet service install app.mjs --nodes 1 --port ${port} --admin-port ${port + 1}`,
-    create(tarball = `/srv/shop/${tarballName}`): Promise<string> {
-      host.writeShop(folder);
-      return host.run(inFolder(`cp ${tarball} limpet.tgz\nnpm install ./limpet.tgz express express-session`));
-    },
-    run: (lines: string): Promise<string> => host.run(inFolder(lines)),
-    async refusal(lines: string): Promise<string> {
-      const { code, stdout, stderr } = await host.attempt(inFolder(lines));
-      expect(code, stdout + stderr).not.toBe(0);
-      return stderr;
-    },
-    get: (path: string): Promise<string> => curl(path),
-    put: (path: string): Promise<string> => curl(path, `-X PUT -d 'bytes of ${path}'`),
-    /** Commits what `change` does to a clone of the app, and pushes it as the service's user, as sshd would. */
-    push(change: string, branch = 'main'): Promise<string> {
-      const work = `/srv/${name}-work`;
-      const git = `git -c user.name=test -c user.email=test@localhost`;
-      return host.run(
-        [
-          `[ -e ${work} ] || { git init -qb main ${work} && cp app.mjs package*.json limpet.tgz .gitignore ${work} && cp -a /srv/npm ~${name}/.npm; }`,
-          `cd ${work}\n${change}\nchown -R ${name}: . ~${name}/.npm`,
-          `runuser -u ${name} -- sh -c 'git add -A && ${git} commit -q --allow-empty -m change'`,
-          `runuser -u ${name} -- env OVER=0s git push /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1`,
-        ]
-          .map((line, at) => (at === 0 ? inFolder(line) : line))
-          .join('\n'),
-      );
-    },
-  };
-}
-
 /** The names, owners and modes of all that an install may change. */
 const machineState = (folder: string): Promise<string> =>
   host.run(
@@ -52,7 +15,7 @@ const machineState = (folder: string): Promise<string> =>
   );
 
 describe('an app with files of its own', () => {
-  const blog = appAt('/srv/blog', 8100);
+  const blog = appAt(host, '/srv/blog', 8100);
 
   test('reads its private files, which stay closed to other users', async () => {
     await blog.create();
@@ -116,7 +79,7 @@ describe('an app with files of its own', () => {
   });
 
   test('keeps its ports from another service, also while it is stopped', async () => {
-    const second = appAt('/srv/second', 8100);
+    const second = appAt(host, '/srv/second', 8100);
     await second.create();
     await host.run('systemctl stop blog');
     const before = await machineState('/srv/second');
@@ -167,7 +130,7 @@ describe('an app with files of its own', () => {
 });
 
 describe('a service with --git that 0.2.0 has installed', () => {
-  const wiki = appAt('/srv/wiki', 8110);
+  const wiki = appAt(host, '/srv/wiki', 8110);
 
   test('gets all uploads, its database and its secret back from the next install', async () => {
     await wiki.create('/srv/0.2.0.tgz');
@@ -200,12 +163,12 @@ describe('a service with --git that 0.2.0 has installed', () => {
     expect(await wiki.push('true', 'master')).toContain('Nothing was deployed: this push has changed master');
   });
 
-  test('names the files that a release lacks, and shares them when it is told to', async () => {
+  test('stops a push that lacks files of the app, and shares them when it is told to', async () => {
     await host.run('install -D -o wiki /etc/hostname /var/lib/wiki/current/pictures/ann');
     const output = await wiki.push('echo SECRET=pushed >.env\ngit -c safe.directory=* add -f .env');
-    expect(output).toMatch(/The new release lacks these files.*\n.* pictures\/ann/);
-    expect(output).toContain('The pushed .env is not used');
+    expect(output).toMatch(/would lack or reset.*\n.* pictures/);
     await wiki.run('limpet service install --shared pictures');
+    expect(await wiki.push('true')).toContain('The pushed .env is not used');
     expect([await host.run('cat /var/lib/wiki/current/pictures/ann'), await wiki.get('/secret')]).toEqual([
       'host',
       'private',
@@ -228,7 +191,7 @@ describe('the user of a service', () => {
   beforeAll(() => host.run("ssh-keygen -q -t ed25519 -N '' -f ~/key"));
 
   test("can be a login, with that user's home and Node, who may log out", async () => {
-    const notes = appAt('/srv/people/ann/notes', 8120);
+    const notes = appAt(host, '/srv/people/ann/notes', 8120);
     const node = '/srv/people/ann/.nvm/bin/node';
     await host.run(
       `mkdir /srv/people\nuseradd -m -b /srv/people -s /bin/bash ann\ninstall -D /usr/bin/node ${node}\ninstall -D ~/key.pub ~ann/.ssh/authorized_keys`,
@@ -253,7 +216,7 @@ describe('the user of a service', () => {
   });
 
   test('can change, with the sessions and the data', async () => {
-    const mail = appAt('/srv/mail2', 8130);
+    const mail = appAt(host, '/srv/mail2', 8130);
     await mail.create();
     await mail.run(`${mail.install} --writable uploads --writable shop.db`);
     expect([await mail.put('/rows/a'), await mail.get('/')]).toEqual(['saved', 'visit 1']);
@@ -267,7 +230,7 @@ describe('the user of a service', () => {
   });
 
   test('takes pushes with a key in the file that the install names, also if useradd has made no home', async () => {
-    const docs = appAt('/srv/docs', 8140);
+    const docs = appAt(host, '/srv/docs', 8140);
     await docs.create();
     await host.run(
       `useradd --system docs\necho 'AuthorizedKeysFile %h/keys-of-%u' >/etc/ssh/sshd_config.d/keys.conf\nsystemctl restart ssh`,

@@ -1,10 +1,11 @@
 export * from './config.ts';
 export { type ClientLimits, clientLimitsDefault } from './options/client-limit-options.ts';
-export type { ConfigFile } from './options/config-file.ts';
+export { type ConfigFile, type ConfigLoader, findConfigFiles, loadInProcess } from './options/config-file.ts';
 export { readErrorPages } from './options/error-pages.ts';
 export * from './options/options.ts';
 export * from './options/resolve-options.ts';
 export { decodeText, readEnvFile, readEnvFiles } from './options/text-files.ts';
+export { describeUntrusted, findUntrusted } from './options/trusted-path.ts';
 export { explainBareTime, fieldOf, formatValue } from './parsing/fields.ts';
 export { duration, whole } from './parsing/option-readers.ts';
 export { formatDuration, formatSize } from './parsing/quantities.ts';

@@ -7,7 +7,6 @@ import type { Command, ExitCode, Invocation } from './command-line/command.ts';
 import { clientOptions, connect, usageError } from './command-line/command.ts';
 import { type CommandGroups, formatCommandHelp, formatHelp } from './command-line/help.ts';
 import { adviseCommand } from './command-line/other-spellings.ts';
-import { findRunDirAbove } from './command-line/run-dir-above.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -18,6 +17,7 @@ import { drain, undrain } from './commands/drain.ts';
 import { drill } from './commands/drill.ts';
 import { logs } from './commands/logs.ts';
 import { move, scale, weight } from './commands/placement.ts';
+import { receive } from './commands/receive.ts';
 import { restart } from './commands/restart.ts';
 import { service } from './commands/service.ts';
 import { session, sessions, why } from './commands/sessions.ts';
@@ -27,14 +27,16 @@ import { dashboard, status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
 import { count } from './output/units.ts';
-import { findAddressedService, findServiceAt, readServices, runInService } from './service/installed-services.ts';
+import { findAppTarget, findCheckTarget, findClusterTarget, type Target } from './service/find-target.ts';
+import { becomeUser } from './service/machine.ts';
+import { runAsUser } from './service/run-as-user.ts';
 import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
 import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
 
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, check, service],
-  'Deploy a version': [deploy, rollback, canary],
+  'Deploy a version': [deploy, rollback, canary, receive],
   'See what happens': [status, top, dashboard, logs, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],
   'Try failures': [kill, pause, resume, drill, compare],
@@ -98,20 +100,24 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
       `npm has taken ${taken.join(' and ')} for itself: put -- before the arguments, as in \`npm run ${name} -- ${taken[0]} …\``,
     );
   const invocation = { ...call, environment: process.env, folder: process.cwd(), screen };
-  const isForCluster =
-    call.command.options === clientOptions ||
-    (call.command === check && call.words.length === 0 && !call.flags.has('--config'));
-  const above = call.command.options === clientOptions ? await findRunDirAbove(invocation) : null;
-  // A running cluster above comes before the machine's only service, but not before a service of this very folder.
-  const isAboveFirst = above?.isRunning && findServiceAt(readServices(), invocation.folder) === undefined;
-  const addressed = isForCluster && !isAboveFirst ? await findAddressedService(invocation) : undefined;
-  if (addressed !== undefined) return await runInService(addressed, argv);
-  const placed =
-    above === null ? invocation : { ...invocation, flags: new Map(call.flags).set('--run-dir', [above.runDir]) };
+  const target = await findTarget(call.command, invocation);
+  if (target.kind !== 'here') return await runAsUser(target, argv);
+  if (target.account !== undefined) {
+    // The user may be unable to read root's installation.
+    await import('@limpet/supervisor');
+    becomeUser(target.account);
+  }
+  const placed = target.call;
   if (call.words.length < call.command.words[0] && call.command.wordName.startsWith('a node'))
     await refuseWithNodes(call.command, placed);
   screen.progress(`limpet ${name} is working`);
   return await call.command.run(placed);
+}
+
+async function findTarget(command: Command, call: Invocation): Promise<Target> {
+  if (command.options === clientOptions) return await findClusterTarget(call);
+  if (command === check) return findCheckTarget(call);
+  return [start, drill, compare, receive].includes(command) ? findAppTarget(call) : { kind: 'here', call };
 }
 
 /** For a command that lacks its node: throws the usage error with the names to choose from, if a cluster runs. */

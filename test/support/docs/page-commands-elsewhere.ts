@@ -21,10 +21,11 @@ const serverSteps = [
   'limpet service install --session-sync 1s',
   'apt-get install -y git',
   'limpet service install --git --keep-old 15m',
-  'install -D -m 644 ~/.ssh/authorized_keys /var/lib/shop/.ssh/authorized_keys',
+  'runuser -u shop -- mkdir -p /var/lib/shop/.ssh',
+  'runuser -u shop -- tee /var/lib/shop/.ssh/authorized_keys <~/.ssh/authorized_keys',
   'git remote add production shop@shop.example:/var/lib/shop/repo.git',
   'git push production main',
-  'ln -sfn "$(readlink /var/lib/shop/previous)" /var/lib/shop/current && limpet rollback',
+  'runuser -u shop -- ln -sfn "$(readlink /var/lib/shop/previous)" /var/lib/shop/current && limpet rollback',
   'mv /etc/systemd/system/shop.service ~/',
   'npx limpet service install app.mjs',
 ];

@@ -1,10 +1,11 @@
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
 import { findLine, type KeyPosition } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
 import { readText } from './text-files.ts';
+import { describeUntrusted, findUntrusted } from './trusted-path.ts';
 
 export interface ConfigFile {
   readonly path: string;
@@ -32,13 +33,51 @@ const usualNames = [
   'limpet.config.mjs',
 ];
 
+/** Gets the content of a configuration file. */
+export interface ConfigLoader {
+  readText(path: string): Promise<string>;
+  /** Runs a module, and returns its default export. */
+  importModule(path: string): Promise<unknown>;
+}
+
+/**
+ * Loads a file in this process. Root loads only a file that nobody else can change. `appOwners` can change the app that the command
+ * is to run. They decide what root runs anyway, so root also loads their files.
+ */
+export function loadInProcess(appOwners: readonly number[] = []): ConfigLoader {
+  const assertTrusted = (path: string): void => {
+    const untrusted = process.getuid?.() === 0 ? findUntrusted(path) : null;
+    if (untrusted === null) return;
+    if ([untrusted, lstatSync(path), statSync(path)].every(({ uid }) => appOwners.includes(uid))) return;
+    const remedy = untrusted.uid === 0 ? 'close it with chmod go-w' : 'run the command as that user';
+    throw new Error(`${describeUntrusted(untrusted)}, so root does not trust it: ${remedy}`);
+  };
+  return {
+    readText(path) {
+      assertTrusted(path);
+      return readText(path);
+    },
+    async importModule(path) {
+      assertTrusted(path);
+      const url = pathToFileURL(path);
+      // The query bypasses the module cache, so that a reload sees the changed file.
+      url.searchParams.set('changed', String(statSync(path).mtimeMs));
+      return (await import(url.href)).default;
+    },
+  };
+}
+
 /** Reads the named file, or else the default file in `folder`. Returns null if there is none. */
-export async function readConfigFile(named: string | null, folder: string): Promise<ConfigFile | null> {
-  const found = named === null ? findUsual(folder) : [named];
+export async function readConfigFile(
+  named: string | null,
+  folder: string,
+  loader = loadInProcess(),
+): Promise<ConfigFile | null> {
+  const found = named === null ? findConfigFiles(folder) : [named];
   const [path, second] = found;
   if (path === undefined) return null;
   if (second !== undefined) throw refuse(path, `there is ${second} as well: keep one, or name it with --config`);
-  const { values, ...lines } = await load(path);
+  const { values, ...lines } = await load(path, loader);
   if (typeof values !== 'object' || values === null || Array.isArray(values)) {
     throw refuse(path, `it must hold one object with options as keys, such as { "nodes": 4 }`);
   }
@@ -50,7 +89,7 @@ export async function readConfigFile(named: string | null, folder: string): Prom
 }
 
 /** Matches the default names in any letter case, because an ignored file would silently start the cluster with defaults. */
-function findUsual(folder: string): readonly string[] {
+export function findConfigFiles(folder: string): readonly string[] {
   let names: readonly string[] = usualNames;
   try {
     names = readdirSync(folder);
@@ -63,21 +102,18 @@ function findUsual(folder: string): readonly string[] {
     .filter((path) => existsSync(path));
 }
 
-async function load(path: string): Promise<ParsedConfig> {
+async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
   if (!existsSync(path)) throw refuse(path, 'there is no such file');
   const kind = extname(path).toLowerCase();
   try {
-    if (kind === '.yaml' || kind === '.yml') return await parseYaml(await readText(path));
+    if (kind === '.yaml' || kind === '.yml') return await parseYaml(await loader.readText(path));
     if (kind === '.json' || kind === '.jsonc') {
-      const { value, keys } = parseJson(await readText(path));
+      const { value, keys } = parseJson(await loader.readText(path));
       return { values: value, lineOf: (wanted) => findLine(keys, wanted) };
     }
     if (kind === '.mjs') {
       if (!path.endsWith(kind)) throw new Error('Node loads a module only if .mjs is in lower case: rename the file');
-      const url = pathToFileURL(path);
-      // The query bypasses the module cache, so that a reload sees the changed file.
-      url.searchParams.set('changed', String(statSync(path).mtimeMs));
-      return { values: (await import(url.href)).default };
+      return { values: await loader.importModule(path) };
     }
   } catch (error) {
     throw refuse(path, error instanceof Error ? error.message : String(error), error);

@@ -3,7 +3,7 @@ import { findProblems, nameValues, partsOf, under } from '../parsing/fields.ts';
 import { formatDuration } from '../parsing/quantities.ts';
 import type { NestedValue, OptionReader } from '../parsing/reader.ts';
 import { type PoolSettings, poolOptionNames } from '../upstreams/pool-options.ts';
-import { type ConfigFile, readConfigFile } from './config-file.ts';
+import { type ConfigFile, type ConfigLoader, readConfigFile } from './config-file.ts';
 import { findConflicts } from './find-conflicts.ts';
 import {
   configKeys,
@@ -105,19 +105,19 @@ const asFitted =
 
 /** Reads the configuration file and resolves the options. Throws one LIMPET_OPTIONS with all problems. */
 export async function loadSettings(
-  given: Omit<OptionSources, 'file'> & { readonly problems: readonly string[] },
+  given: Omit<OptionSources, 'file'> & { readonly problems: readonly string[]; readonly loader?: ConfigLoader },
   wanted: readonly OptionName[] = optionNames,
 ): Promise<ResolvedOptions & { readonly file: ConfigFile | null }> {
   const problems = [...given.problems];
   const named = resolveOptions({ ...given, file: null }, ['config']).settings.config;
   let file: ConfigFile | null = null;
+  // With --run-dir, a cluster can be inspected and stopped even if its configuration file is broken, or another user's.
+  const isNeeded = wanted.some((name) => name !== 'config' && find(name, { ...given, file }) === null);
   try {
-    file = await readConfigFile(named, given.folder);
+    if (isNeeded) file = await readConfigFile(named, given.folder, given.loader);
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
-    // With --run-dir, a cluster can be inspected and stopped even if its configuration file is broken.
-    const isNeeded = wanted.some((name) => name !== 'config' && find(name, { ...given, file }) === null);
-    if (isNeeded) problems.push(error.message);
+    problems.push(error.message);
   }
   const resolved = resolveOptions({ ...given, file }, wanted);
   problems.push(...resolved.problems);

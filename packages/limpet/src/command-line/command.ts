@@ -1,4 +1,4 @@
-import type { ConfigFile, OptionName, Settings } from '@limpet/config';
+import type { ConfigFile, ConfigLoader, OptionName, Settings } from '@limpet/config';
 import { loadSettings } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, QueryResult } from '@limpet/supervisor';
@@ -22,6 +22,7 @@ export interface Invocation {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly folder: string;
   readonly screen: Screen;
+  readonly loader?: ConfigLoader;
 }
 
 export type ExitCode = 0 | 1 | 2 | 130;

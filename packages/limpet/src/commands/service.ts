@@ -2,11 +2,12 @@ import { commonOptions, optionNames, refuseProblems, type Settings } from '@limp
 import { type Command, flag, type Invocation, usageError } from '../command-line/command.ts';
 import { findKeysFile } from '../service/account.ts';
 import { installService, uninstallService } from '../service/install.ts';
-import { type InstalledService, readServices, userOf } from '../service/installed-services.ts';
+import { type InstalledService, readServices, repositoryOf, userOf } from '../service/installed-services.ts';
 import { launcherFile } from '../service/launcher.ts';
 import { type Account, assertSystemd, findAccount, isRoot, serviceError } from '../service/machine.ts';
+import { describeOwnFiles } from '../service/own-files.ts';
 import { findInstalled, planService } from '../service/plan-service.ts';
-import { filesOf, repositoryOf, type ServicePlan } from '../service/service-files.ts';
+import { filesOf, type ServicePlan } from '../service/service-files.ts';
 
 export const service: Command = {
   name: 'service',
@@ -99,4 +100,5 @@ function uninstall(call: Invocation): void {
   const { name, runDir } = installed;
   uninstallService(installed, call.screen.out);
   call.screen.out(`${name} is stopped and uninstalled. Its user stays, and so do its sessions in ${runDir}`);
+  for (const line of describeOwnFiles(installed)) call.screen.out(line);
 }

@@ -1,8 +1,9 @@
-import { existsSync, realpathSync, type Stats } from 'node:fs';
-import { basename, join } from 'node:path';
+import type { Stats } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { walk } from './app-files.ts';
-import { type Changes, statOf } from './changes.ts';
-import { type Account, findAccount, tryProgramAs } from './machine.ts';
+import { type Changes, realOf, statOf } from './changes.ts';
+import { type Account, asUser, findAccount, tryProgramAs } from './machine.ts';
+import { setAccess } from './root-changes.ts';
 
 /* Lets the service's user read and write files, and opens none to other users. */
 
@@ -35,37 +36,36 @@ const hasOtherReaders = ({ uid, gid, mode }: Stats, former: Account | null): boo
 
 /**
  * Gives the file to the user's group, which may only read it. If other people are in that group, the user becomes the owner instead.
- * Returns false if that would lock somebody out. `former` is the user as whom the service has run so far.
+ * Returns false if that would lock somebody out, or if root must not change the file. `former` has run the service so far.
  */
 export function letRead(path: string, account: Account, former: Account | null, changes: Changes): boolean {
-  const stat = statOf(path);
-  if (stat === undefined || hasOtherReaders(stat, former)) return false;
-  const readable = stat.isDirectory() || (stat.mode & 0o100) !== 0 ? 0o5 : 0o4;
-  if (account.hasOwnGroup) changes.setAccess(path, { gid: account.gid, mode: (stat.mode & ~0o070) | (readable << 3) });
-  else changes.setAccess(path, { uid: account.uid, mode: stat.mode | (readable << 6) });
-  return true;
+  const choose = (stat: Stats) => {
+    if (hasOtherReaders(stat, former)) return null;
+    const readable = stat.isDirectory() || (stat.mode & 0o100) !== 0 ? 0o5 : 0o4;
+    return account.hasOwnGroup && stat.uid !== account.uid
+      ? { gid: account.gid, mode: (stat.mode & ~0o070) | (readable << 3) }
+      : { uid: account.uid, mode: stat.mode | (readable << 6) };
+  };
+  return setAccess(path, choose, changes);
 }
 
 /** Makes the user the owner of the path and all below it, or only of what `from` owns. Returns whether that has changed anything. */
 export function giveTo(account: Account, path: string, changes: Changes, from?: Account): boolean {
-  let hasChanged = false;
-  const give = (one: string): boolean => {
-    const stat = statOf(one);
-    if (stat === undefined || (from !== undefined && stat.uid !== from.uid)) return true;
+  const choose = (stat: Stats) => {
     const mode = from === undefined ? stat.mode | 0o600 : stat.mode;
-    if (stat.uid === account.uid && (stat.mode & 0o600) === (mode & 0o600)) return true;
-    changes.setAccess(one, { uid: account.uid, gid: stat.gid === from?.gid ? account.gid : stat.gid, mode });
-    hasChanged = true;
-    return true;
+    if ((from !== undefined && stat.uid !== from.uid) || (stat.uid === account.uid && stat.mode === mode)) return null;
+    return { uid: account.uid, gid: stat.gid === from?.gid ? account.gid : stat.gid, mode };
   };
-  give(path);
-  if (statOf(path)?.isDirectory()) walk(path, (below) => give(join(path, below)));
-  return hasChanged;
+  const paths = [path];
+  if (statOf(path)?.isDirectory()) walk(path, (below) => paths.push(join(path, below)) > 0);
+  // The content comes before its folder: in a folder of the user, root gives away nothing of its own.
+  return paths.toReversed().filter((one) => setAccess(one, choose, changes)).length > 0;
 }
 
 /** SQLite makes its journal beside a database, so a file counts only together with its folder. */
-export function canWrite(account: Account, path: string): boolean {
-  if (!existsSync(path)) return false;
-  const real = realpathSync(path);
-  return may(account, '-w', real) && (statOf(real)?.isDirectory() === true || may(account, '-w', join(real, '..')));
-}
+export const canWrite = (account: Account, path: string): boolean =>
+  asUser(account, () => {
+    const real = realOf(path);
+    if (real === null || !may(account, '-w', real)) return false;
+    return statOf(real)?.isDirectory() === true || may(account, '-w', dirname(real));
+  });

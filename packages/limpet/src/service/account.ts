@@ -1,8 +1,8 @@
-import { existsSync, rmSync, statSync } from 'node:fs';
+import { chownSync, existsSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { type Changes, statOf } from './changes.ts';
 import { type Service, stateFolderOf, userOf } from './installed-services.ts';
-import { type Account, findAccount, runProgram, serviceError, tryProgram, tryProgramAs } from './machine.ts';
+import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram, tryProgramAs } from './machine.ts';
 
 /* The user as whom a service runs: a system user that Limpet makes, or an existing login. */
 
@@ -24,9 +24,11 @@ export function prepareAccount(service: Service, changes: Changes): Account {
   const account = findAccount(name);
   if (account === null) throw serviceError(`useradd has not made the user ${name}`);
   if (statOf(state) === undefined) {
-    changes.makeFolder(state, account);
+    changes.makeFolder(state);
+    chownSync(state, account.uid, account.gid);
     // After a failure of the undo, data of the app may still be here.
-    changes.onUndo((isUndoneSoFar) => isUndoneSoFar && rmSync(state, { recursive: true }));
+    const empty = () => asUser(account, () => runProgram(['find', state, '-mindepth', '1', '-delete']));
+    changes.onUndo((isUndoneSoFar) => isUndoneSoFar && empty());
   }
   if (account.uid >= personUidMin && !existsSync(`/var/lib/systemd/linger/${name}`)) {
     runProgram(['loginctl', 'enable-linger', name]);
@@ -63,8 +65,7 @@ export function findKeysFile({ name, uid, home }: Account): string {
 export function findLoginNode(account: Account): string | null {
   const { home, shell } = account;
   if (!statSync(home, { throwIfNoEntry: false })?.isDirectory()) return null;
-  // Without a session of its own, the shell would take over root's terminal.
-  const words = ['setsid', '--wait', shell, '-l', '-i', '-c', `node -p '"node=" + process.execPath'`];
-  const { output } = tryProgramAs(account, words, { cwd: home, timeout: shellTimeoutMs, killSignal: 'SIGKILL' });
+  const words = [shell, '-l', '-i', '-c', `node -p '"node=" + process.execPath'`];
+  const { output } = tryProgramAs(account, words, { cwd: home, timeout: shellTimeoutMs });
   return /node=(\/.*)$/m.exec(output)?.[1] ?? null;
 }

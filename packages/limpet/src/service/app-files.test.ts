@@ -1,5 +1,5 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { findOwnFiles } from './app-files.ts';
@@ -51,7 +51,12 @@ describe('the move to the shared place', () => {
     const [root, changes] = [folderWith(files), new Changes()];
     const current = join(root, 'state/releases/1');
     const places = { state: join(root, 'state'), folder: join(root, 'app'), releases: [current], current };
-    new SharedFiles(places, userInfo(), changes).gather({ path: 'data', isFallback: false }, true);
+    const shared = new SharedFiles(places, changes);
+    const [own, aside] = [join(places.folder, 'data'), shared.asideOf(places.folder, 'data')];
+    changes.makeFolder(dirname(aside));
+    changes.move(own, aside);
+    shared.gather({ path: 'data', isFallback: false }, 'moved');
+    changes.link(own, shared.homeOf('data'));
     const read = (folder: string): Record<string, string> =>
       Object.fromEntries(
         readdirSync(join(root, folder)).map((name) => [name, readFileSync(join(root, folder, name), 'utf8')]),
@@ -66,6 +71,21 @@ describe('the move to the shared place', () => {
       expect(read(folder)).toEqual({ old: 'old', new: 'new', 'a.db': 'in use' });
     const [left] = readdirSync(join(root, 'state/left'));
     expect(read(`state/left/${left}/data`)).toEqual({ 'a.db': 'stale', 'a.db-wal': 'stale journal' });
+  });
+
+  test('says of each copy that it sets aside where that is from, and which one the app uses', () => {
+    const names = ['3', '2', '1'];
+    const root = folderWith(Object.fromEntries(names.map((name) => [`releases/${name}/a.db`, name])));
+    const releases = names.map((name) => join(root, 'releases', name));
+    const [current, changes] = [join(root, 'releases/2'), new Changes()];
+    const shared = new SharedFiles({ state: root, folder: join(root, 'app'), releases, current }, changes);
+    shared.gather({ path: 'a.db', isFallback: false }, 'none');
+    const said = changes.lines.map((line) => /uses that from (\S+), .* now (\S+left\/(\d)-\S+)/.exec(line) ?? []);
+    expect(said.map(([, used, aside = '', name]) => [used, name, readFileSync(aside, 'utf8')])).toEqual([
+      [join(current, 'a.db'), '3', '3'],
+      [join(current, 'a.db'), '1', '1'],
+    ]);
+    expect(readFileSync(shared.homeOf('a.db'), 'utf8')).toBe('2');
   });
 
   test('is undone to the last file', () => {

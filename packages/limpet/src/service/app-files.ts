@@ -1,22 +1,26 @@
-import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, readSync, rmSync } from 'node:fs';
+import { closeSync, type Dirent, existsSync, mkdtempSync, openSync, readdirSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
+import { findUntrusted } from '@limpet/config';
 import { statOf } from './changes.ts';
-import { tryProgram } from './machine.ts';
+import { accountOf, asUser, tryProgram } from './machine.ts';
 
 /* Finds the files in an app's folder that belong to the installation, and not to the code. All paths are relative to that folder. */
 
-const uploadsPattern = /^uploads?$/i;
+export const uploadsPattern = /^uploads?$/i;
 /** Apps keep data in folders of these names, but some keep code or fixtures there. */
-const dataFolderPattern = /^(?:\.?data|db|databases?|storage|media|files|attachments|avatars|logs?|\.?te?mp|var)$/i;
+export const dataFolderPattern =
+  /^(?:\.?data|db|databases?|storage|media|files|attachments|avatars|logs?|\.?te?mp|var)$/i;
 const databasePattern = /\.(?:db3?|sqlite3?)$/i;
-const envFilePattern = /^(?:\.env(?:\.(?!.*(?:example|sample|template|dist|defaults)$).+)?|.+\.env)$/i;
-const sourcePattern = /\.(?:[cm]?[jt]sx?|vue|svelte|prisma)$/;
+export const envFilePattern = /^(?:\.env(?:\.(?!.*(?:example|sample|template|dist|defaults)$).+)?|.+\.env)$/i;
+export const sourcePattern = /\.(?:[cm]?[jt]sx?|vue|svelte|prisma)$/;
 /** What package managers, builds and tools make. */
 const madePattern =
   /^(?:node_modules|dist|build|out|coverage|\.(?:git|limpet|next|nuxt|output|svelte-kit|cache|yarn))$/;
 /** Deep enough for `apps/web/public/uploads`. */
 const depthMax = 4;
+/** A repository's settings can make git wait for ever. */
+const gitTimeoutMs = 60_000;
 
 /** SQLite keeps a part of a database in files with these endings, beside the main file. */
 export const sqliteEndings: readonly string[] = ['-wal', '-shm', '-journal'];
@@ -35,18 +39,40 @@ export const outermost = (paths: readonly string[]): readonly string[] =>
 
 function isSqlite(file: string): boolean {
   const head = Buffer.alloc(16);
-  const fd = openSync(file, 'r');
   try {
+    const fd = openSync(file, 'r');
     readSync(fd, head);
-  } finally {
     closeSync(fd);
+  } catch {
+    return false;
   }
   return head.toString('latin1') === 'SQLite format 3\0';
 }
 
-/** Calls `visit` for each path below `root`, and enters a folder if it returns true. It follows no link. */
+/** By its ending, or by the first bytes of an SQLite database. */
+export function isDatabase(file: string): boolean {
+  if (databasePattern.test(file)) return basename(file) !== 'Thumbs.db';
+  const stat = sourcePattern.test(file) ? undefined : statOf(file);
+  return stat?.isFile() === true && stat.size % 512 === 0 && isSqlite(file);
+}
+
+/** A file such as .gitkeep or README.md may only be there so that its folder exists. */
+export const isPlaceholder = (path: string): boolean => /^(?:\.|readme\b)/i.test(basename(path));
+
+function listFolder(folder: string): readonly Dirent[] {
+  try {
+    // What is in a folder that this user cannot enter has no use either.
+    statOf(`${folder}/.`);
+    return readdirSync(folder, { withFileTypes: true });
+  } catch (error) {
+    if (/^(?:EACCES|ENOENT|ENOTDIR)$/.test((error as NodeJS.ErrnoException).code ?? '')) return [];
+    throw error;
+  }
+}
+
+/** Calls `visit` for each path below `root`, and enters a folder if it returns true. It follows no link, and skips closed folders. */
 export function walk(root: string, visit: (path: string, isFolder: boolean) => boolean, from = ''): void {
-  for (const entry of readdirSync(join(root, from), { withFileTypes: true })) {
+  for (const entry of listFolder(join(root, from))) {
     const path = join(from, entry.name);
     if (visit(path, entry.isDirectory()) && entry.isDirectory()) walk(root, visit, path);
   }
@@ -61,14 +87,17 @@ function hasSource(folder: string): boolean {
   return isFound;
 }
 
-function isDataFolder(root: string, path: string, tracked: readonly string[]): boolean {
+/** Whether it is known that git does not track the files of a folder. */
+type IsOutsideGit = (folder: string) => boolean;
+
+function isDataFolder(root: string, path: string, tracked: readonly string[], isOutsideGit: IsOutsideGit): boolean {
   const isUploads = uploadsPattern.test(basename(path));
   if (!isUploads && !dataFolderPattern.test(path)) return false;
   const pushed = tracked.filter((file) => isInside(file, path));
   // Users may upload scripts to public/uploads, but src/uploads has the code that takes them.
   if (isUploads && /^(?:\.|.*(?:public|static))$/.test(dirname(path)))
     return !pushed.some((file) => sourcePattern.test(file));
-  return pushed.length === 0 && !hasSource(join(root, path));
+  return pushed.length === 0 && !hasSource(join(root, path)) && isOutsideGit(path);
 }
 
 interface FoundFiles {
@@ -78,23 +107,25 @@ interface FoundFiles {
 }
 
 /** `tracked` are the files of the app's repository, as far as they are known. */
-export function findOwnFiles(root: string, tracked: readonly string[]): FoundFiles {
+export function findOwnFiles(
+  root: string,
+  tracked: readonly string[],
+  isOutsideGit: IsOutsideGit = () => true,
+): FoundFiles {
   const [data, envFiles]: [string[], string[]] = [[], []];
-  // A file such as .gitkeep is only there so that the folder exists.
-  const content = tracked.filter((path) => !basename(path).startsWith('.'));
+  const content = tracked.filter((path) => !isPlaceholder(path));
   walk(root, (path, isFolder) => {
     const [name, whole, depth] = [basename(path), join(root, path), path.split(sep).length];
     if (madePattern.test(name)) return false;
     if (isFolder) {
-      const isData = isDataFolder(root, path, content);
+      const isData = isDataFolder(root, path, content, isOutsideGit);
       if (isData) data.push(path);
       return !isData && depth < depthMax;
     }
     const stat = statOf(whole);
     if (envFilePattern.test(name)) envFiles.push(path);
     else if (stat?.isSymbolicLink() && uploadsPattern.test(name)) data.push(path);
-    else if (databasePattern.test(name) && name !== 'Thumbs.db') data.push(path);
-    else if (stat?.isFile() && !sourcePattern.test(name) && stat.size % 512 === 0 && isSqlite(whole)) data.push(path);
+    else if (isDatabase(whole)) data.push(path);
     return false;
   });
   return { data: data.sort(), envFiles: envFiles.sort() };
@@ -103,35 +134,52 @@ export function findOwnFiles(root: string, tracked: readonly string[]): FoundFil
 const namesIn = ({ isOk, output }: ReturnType<typeof tryProgram>): readonly string[] =>
   isOk ? output.split('\0').filter((name) => name !== '') : [];
 
-/** Runs git as the owner of `repository`, because its configuration can name programs. */
-function listWithGit(repository: string, words: readonly string[]): readonly string[] {
-  const stat = statOf(repository);
-  if (stat === undefined) return [];
-  return namesIn(tryProgram(['git', `--git-dir=${repository}`, ...words], { uid: stat.uid, gid: stat.gid }));
-}
+const listWithGit = (repository: string, words: readonly string[]): readonly string[] =>
+  namesIn(tryProgram(['git', `--git-dir=${repository}`, ...words], { timeout: gitTimeoutMs }));
 
-/** The files that pushes bring: those of the last push, or else those of the clone in `folder` that nobody has changed there. */
-export function listTracked(folder: string, repository: string): readonly string[] {
-  const pushed = listWithGit(repository, ['ls-tree', '-rz', '--name-only', 'main']);
-  if (pushed.length > 0) return pushed;
+/** The files of the last push. Call it as the service's user. */
+export const listPushed = (repository: string): readonly string[] =>
+  listWithGit(repository, ['ls-tree', '-rz', '--name-only', 'main']);
+
+/** The files of the clone in `folder` that nobody has changed there. git runs as the clone's owner, whose settings can name programs. */
+export function listCloned(folder: string): readonly string[] {
+  const repository = join(folder, '.git');
+  const uid = statOf(repository)?.uid;
+  if (uid === undefined || (uid === 0 && findUntrusted(join(repository, 'config')) !== null)) return [];
   const list = (...flags: readonly string[]) =>
-    listWithGit(join(folder, '.git'), ['-C', folder, 'ls-files', '-z', ...flags]);
+    asUser(uid === 0 ? null : accountOf(uid), () =>
+      listWithGit(repository, ['-C', folder, 'ls-files', '-z', ...flags]),
+    );
   const changed = new Set(list('--modified'));
   return list().filter((path) => !changed.has(path));
 }
 
-/** What the app's .gitignore files keep out of its repository, except what a build makes. */
-export function listIgnored(folder: string): readonly string[] {
+/** Asks git about the .gitignore files of a folder. The folder need not be a clone, so git gets an empty repository. */
+function askGitIgnore(folder: string, words: readonly string[], input = ''): readonly string[] {
   if (!existsSync(join(folder, '.gitignore'))) return [];
-  // The folder need not be a clone, so git gets an empty repository.
   const empty = mkdtempSync(join(tmpdir(), 'limpet-git-'));
   try {
     tryProgram(['git', 'init', '--bare', empty]);
-    const words = [`--work-tree=${folder}`, '-C', folder, 'ls-files', '-zoi', '--exclude-standard', '--directory'];
-    const paths = listWithGit(empty, words).map((path) => path.replace(/\/$/, ''));
-    const isMade = (path: string): boolean => path.split(sep).some((name) => madePattern.test(name));
-    return outermost(paths.filter((path) => !isMade(path)));
+    const git = ['git', `--git-dir=${empty}`, `--work-tree=${folder}`, '-C', folder];
+    return namesIn(tryProgram([...git, ...words], { input, timeout: gitTimeoutMs }));
   } finally {
     rmSync(empty, { recursive: true });
   }
+}
+
+/** What the app's .gitignore files keep out of its repository, except what a build makes. */
+export function listIgnored(folder: string): readonly string[] {
+  const paths = askGitIgnore(folder, ['ls-files', '-zoi', '--exclude-standard', '--directory']);
+  const isMade = (path: string): boolean => path.split(sep).some((name) => madePattern.test(name));
+  return outermost(paths.map((path) => path.replace(/\/$/, '')).filter((path) => !isMade(path)));
+}
+
+/** Whether git would ignore a new file of any name in the folder `path`. */
+export const ignoresContent = (folder: string, path: string): boolean =>
+  askGitIgnore(folder, ['check-ignore', '-z', '--stdin'], join(path, 'any')).length > 0;
+
+/** Whether a folder between `root` and the last name of `path` is a link. */
+export function hasLinkAbove(root: string, path: string): boolean {
+  const above = dirname(path);
+  return above !== '.' && (hasLinkAbove(root, above) || statOf(join(root, above))?.isSymbolicLink() === true);
 }

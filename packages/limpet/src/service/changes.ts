@@ -1,10 +1,10 @@
 import {
   chmodSync,
-  lchownSync,
   lstatSync,
   mkdirSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmdirSync,
   rmSync,
@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { messageOf } from '../output/units.ts';
-import { type Owner, runProgram } from './machine.ts';
+import { keepUser, runProgram } from './machine.ts';
 
 /** Describes the path itself, also if it is a link. Undefined if nothing is there. */
 export function statOf(path: string): Stats | undefined {
@@ -27,6 +27,15 @@ export function statOf(path: string): Stats | undefined {
   }
 }
 
+/** The path without links. Null if it leads nowhere, or to where this user cannot look. */
+export function realOf(path: string): string | null {
+  try {
+    return realpathSync(path);
+  } catch {
+    return null;
+  }
+}
+
 /** Null if there is no file. A link, such as that of a masked unit, is a person's work, and equals no text. */
 export function readPresent(path: string): string | null {
   const stat = statOf(path);
@@ -35,6 +44,7 @@ export function readPresent(path: string): string | null {
 
 /** Replaces the file at once. Its mode does not depend on the umask. */
 export function writeWhole(path: string, text: string): void {
+  rmSync(`${path}.new`, { force: true });
   writeFileSync(`${path}.new`, text, { flush: true });
   chmodSync(`${path}.new`, text.startsWith('#!') ? 0o755 : 0o644);
   renameSync(`${path}.new`, path);
@@ -50,10 +60,7 @@ function move(from: string, to: string): void {
   }
 }
 
-/** Runs a step with other rights than root's. */
-type RunAs = (step: () => void) => void;
-
-/** What an install has changed on the machine, so that it can take all of it back. */
+/** What an install has changed on the machine, so that it can take all of it back, each step as the user who made it. */
 export class Changes {
   /** What to tell the operator when the install has succeeded. */
   readonly lines: string[] = [];
@@ -66,16 +73,22 @@ export class Changes {
 
   /** `isUndoneSoFar`: all later changes have been taken back. */
   onUndo(step: (isUndoneSoFar: boolean) => unknown): void {
-    this.#undoSteps.push(step);
+    this.#undoSteps.push(keepUser(step));
   }
 
   /** For a step that cannot be undone, such as a deletion. */
   onCommit(step: () => unknown): void {
-    this.#lastSteps.push(step);
+    this.#lastSteps.push(keepUser(step));
   }
 
   commit(): void {
-    for (const step of this.#lastSteps) step();
+    for (const step of this.#lastSteps) {
+      try {
+        step();
+      } catch (error) {
+        this.say(`warning: a copy that is no longer needed could not be deleted: ${messageOf(error)}`);
+      }
+    }
   }
 
   /** Undoes the changes, the latest first. It goes on after a failure, and returns the failures' messages. */
@@ -92,21 +105,18 @@ export class Changes {
   }
 
   /** Also makes the folders above it. An undo leaves a folder in which the app has put files. */
-  makeFolder(path: string, owner?: Owner, mode = 0o755): void {
+  makeFolder(path: string, mode = 0o755): void {
     if (statOf(path) !== undefined) return;
-    this.makeFolder(dirname(path), owner, mode);
+    this.makeFolder(dirname(path), mode);
     mkdirSync(path);
     chmodSync(path, mode);
-    if (owner !== undefined) lchownSync(path, owner.uid, owner.gid);
     this.onUndo(() => statOf(path) && readdirSync(path).length === 0 && rmdirSync(path));
   }
 
-  write(path: string, text: string, runAs: RunAs = (step) => step()): void {
-    runAs(() => {
-      const before = readPresent(path);
-      writeWhole(path, text);
-      this.onUndo(() => runAs(() => (before === null ? rmSync(path) : writeWhole(path, before))));
-    });
+  write(path: string, text: string): void {
+    const before = readPresent(path);
+    writeWhole(path, text);
+    this.onUndo(() => (before === null ? rmSync(path) : writeWhole(path, before)));
   }
 
   /** Moves what is there, in both directions. */
@@ -125,18 +135,5 @@ export class Changes {
     const hidden = `${path}.removed-by-limpet-${process.pid}`;
     this.move(path, hidden);
     this.onCommit(() => rmSync(hidden, { recursive: true, force: true }));
-  }
-
-  /** Never follows a link. */
-  setAccess(path: string, wanted: Partial<Pick<Stats, 'uid' | 'gid' | 'mode'>>): void {
-    const set = ({ uid, gid, mode }: Pick<Stats, 'uid' | 'gid' | 'mode'>): void => {
-      const stat = statOf(path);
-      if (stat === undefined) return;
-      lchownSync(path, uid, gid);
-      if (!stat.isSymbolicLink()) chmodSync(path, mode & 0o7777);
-    };
-    const { uid, gid, mode } = lstatSync(path);
-    set({ uid, gid, mode, ...wanted });
-    this.onUndo(() => set({ uid, gid, mode }));
   }
 }

@@ -1,16 +1,18 @@
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { LimpetError } from '@limpet/core';
 import { messageOf } from '../output/units.ts';
+import { firstRelease, madeFileOf, recordMade } from '../push/release-record.ts';
 import { giveTo, may } from './access.ts';
 import { allowPushes, isLogin, lacksHome, prepareAccount } from './account.ts';
 import { isInside, sqliteEndings } from './app-files.ts';
-import { Changes, readPresent, statOf, writeWhole } from './changes.ts';
+import { Changes, readPresent, realOf, statOf, writeWhole } from './changes.ts';
 import {
   type InstalledService,
   readServices,
   recordFileOf,
+  repositoryOf,
   startArguments,
   stateFolderOf,
   userOf,
@@ -21,7 +23,8 @@ import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram
 import { OwnFiles } from './own-files.ts';
 import { commandFor, type InstallRequest } from './plan-service.ts';
 import { addressesIn, assertPortsAreFree } from './ports.ts';
-import { filesOf, repositoryOf, type ServiceFile, type ServicePlan, unitsFolder } from './service-files.ts';
+import { resolveSafely } from './root-changes.ts';
+import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from './service-files.ts';
 import { Units } from './units.ts';
 
 type Say = (line: string) => void;
@@ -33,6 +36,9 @@ export interface Served {
   readonly file: string | null;
   readonly node: string;
 }
+
+/** The app may have changed its Limpet or its configuration file, so that a command never ends. */
+const limited = { timeout: 120_000 };
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
@@ -74,42 +80,49 @@ export async function installService(
 }
 
 function applyChanges(
-  { plan, named, namesApp }: InstallRequest,
+  { plan: asked, named, namesApp }: InstallRequest,
   installed: InstalledService | undefined,
   former: Account | null,
   units: Units,
   changes: Changes,
 ): Served {
-  const account = prepareAccount(plan, changes);
+  const account = prepareAccount(asked, changes);
   if (former !== null) {
     units.pause();
-    for (const path of [stateFolderOf(plan.name), plan.runDir]) giveTo(account, path, changes, former);
+    for (const path of [stateFolderOf(asked.name), asked.runDir])
+      giveTo(account, resolveSafely(path) ?? path, changes, former);
   }
-  const own = new OwnFiles(plan, named, account, changes);
+  const own = new OwnFiles(asked, named, account, changes);
   const readsMore = own.openForReading(former);
-  assertCanRun(plan, account);
+  assertCanRun(asked, account);
+  own.chooseShared();
   // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
-  const isCheckedLater = own.needsStop && presentFolderOf(plan) !== plan.folder;
-  let given = isCheckedLater ? null : check(plan, account);
-  if (plan.hasReleases) prepareReleases(plan, account, own, changes);
-  const launcher = prepareLauncher(plan, commandFor(plan.folder), account, changes);
+  const isCheckedLater = own.needsStop && presentFolderOf(asked) !== asked.folder;
+  let given = isCheckedLater ? null : check(asked, account);
+  if (asked.hasReleases) asUser(account, () => prepareReleases(asked, own, changes));
+  const isTooOld = !tryProgramAs(account, [asked.node, '--', asked.hookCommand, 'receive', '--help'], limited).isOk;
+  const { file: hookCommand, launcher } = prepareLauncher(asked, asked.hookCommand, isTooOld, account, changes);
+  const plan = { ...asked, hookCommand };
 
-  const files = filesOf(plan).filter((file) => !isChangedByHand(file, installed));
-  const outdated = files.filter(({ path, text }) => readPresent(path) !== text);
+  // The hook is in a folder of the user.
+  const asOwner = <Result>(file: ServiceFile, act: () => Result): Result => asUser(isUnit(file) ? null : account, act);
+  const edited = filesOf(plan).filter((file) => asOwner(file, () => isChangedByHand(file, installed)));
+  const files = filesOf(plan).filter(({ path }) => !edited.some((one) => one.path === path));
+  const outdated = files.filter((file) => asOwner(file, () => readPresent(file.path)) !== file.text);
   const isMoved = ({ path, text }: ServiceFile) => addressesIn(readPresent(path)).join() !== addressesIn(text).join();
   // A socket takes a new address only at its start, and a cluster without one has the port itself.
-  if (outdated.some(isMoved)) units.stop();
+  if (outdated.filter(isUnit).some(isMoved)) units.stop();
   else if (namesApp || own.needsStop || lacksHome(plan, account)) units.pause();
 
-  own.move();
   const writesMore = own.openForWriting();
+  own.move();
   if (isCheckedLater) given = check(plan, account);
   if (plan.hasReleases) allowPushes(plan, account, changes);
-  if (namesApp) forgetDeploy(plan, account, changes);
-  for (const { path } of filesOf(plan).filter((file) => isChangedByHand(file, installed)))
+  if (namesApp) asUser(account, () => forgetDeploy(plan, changes));
+  for (const { path } of edited)
     changes.say(`warning: ${path} was changed by hand, and stays as it is; --print shows what Limpet would write`);
   for (const file of outdated) {
-    changes.write(file.path, file.text, (step) => (isUnit(file) ? step() : asUser(account, step)));
+    asOwner(file, () => changes.write(file.path, file.text));
     changes.say(`wrote ${file.path}`);
   }
   const digests = {
@@ -126,7 +139,7 @@ function applyChanges(
   const file: string | null = askLimpet(plan, account, ['status', '--json']).appFile ?? null;
   // The user's home may have changed.
   const served = { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node };
-  if (namesApp) assertServes(plan, given, served);
+  if (namesApp) asUser(account, () => assertServes(plan, given, served));
   // Last, so that an install that is killed does not start at boot.
   runProgram(['systemctl', 'enable', units.service]);
   return served;
@@ -196,7 +209,7 @@ const presentFolderOf = (plan: ServicePlan): string =>
 function runLimpet(plan: ServicePlan, account: Account, words: readonly string[]): ReturnType<typeof tryProgram> {
   const folder = presentFolderOf(plan);
   const env = { LIMPET_RUN_DIR: plan.runDir, PWD: folder };
-  return tryProgramAs(account, [plan.node, '--', commandFor(folder), ...words], { cwd: folder, env });
+  return tryProgramAs(account, [plan.node, '--', commandFor(folder), ...words], { cwd: folder, env, ...limited });
 }
 
 function askLimpet(plan: ServicePlan, account: Account, words: readonly string[]) {
@@ -220,7 +233,8 @@ function assertCanRun(plan: ServicePlan, account: Account): void {
 /** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
 function check(plan: ServicePlan, account: Account): string | null {
   const { app } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
-  if (app !== undefined) return app && relative(realpathSync(presentFolderOf(plan)), realpathSync(app));
+  if (app !== undefined)
+    return app && asUser(account, () => relative(realpathSync(presentFolderOf(plan)), realpathSync(app)));
   const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);
   const remedy = /cannot be read|may not read|EACCES/.test(output)
     ? `\nMove that file into ${plan.folder}, where Limpet lets the user read it.`
@@ -231,49 +245,47 @@ function check(plan: ServicePlan, account: Account): string | null {
 /** A unit that was changed by hand, or a setting from `systemctl edit`, may start something else. */
 function assertServes(plan: ServicePlan, given: string | null, { file, node }: Served): void {
   const wanted = given && join(realpathSync(workingFolderOf(plan)), given);
-  if (node === realpathSync(plan.node) && (wanted === null || (file !== null && realpathSync(file) === wanted))) return;
+  if (node === realOf(plan.node) && (wanted === null || (file !== null && realOf(file) === wanted))) return;
   throw serviceError(
     `${plan.name} starts ${file} with ${node}, and not ${wanted} with ${plan.node}: take back your change of ExecStart, which systemctl cat ${plan.name} shows`,
   );
 }
 
-/** Makes the repository, and a first release from the app's folder. */
-function prepareReleases({ name, folder }: ServicePlan, account: Account, own: OwnFiles, changes: Changes): void {
+/** Makes the repository, and a first release from the app's folder. Call it as the service's user. */
+function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, changes: Changes): void {
   const state = stateFolderOf(name);
-  const remove = (path: string): void => asUser(account, () => rmSync(path, { recursive: true, force: true }));
-  if (!existsSync(repositoryOf(name))) {
+  const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
+  if (statOf(repositoryOf(name)) === undefined) {
     changes.onUndo(() => remove(repositoryOf(name)));
-    const { uid, gid } = account;
-    runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)], { uid, gid });
+    runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)]);
   }
-  if (readPresent(join(state, 'current')) !== null) return;
-  // The name sorts before the dates of the hook's releases.
-  const first = join(state, 'releases/0-installed');
+  tryProgram(['git', `--git-dir=${repositoryOf(name)}`, 'config', 'receive.advertisePushOptions', 'true'], limited);
+  if (statOf(join(state, 'current')) !== undefined) return;
+  const first = join(state, 'releases', firstRelease);
   const source = realpathSync(folder);
   const shared = own.shared.flatMap(({ path }) => ['', ...sqliteEndings].map((ending) => path + ending));
   const filter = (path: string): boolean => !['.git', '.limpet', ...shared].includes(relative(source, path));
-  changes.makeFolder(dirname(first), account);
+  for (const path of [first, madeFileOf(first)]) changes.makeFolder(dirname(path));
   // Without the link, a release of this name may be all that is left of the app's files.
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
-  changes.onUndo(() => [join(state, 'current'), first].forEach(remove));
-  asUser(account, () => {
-    cpSync(source, first, { recursive: true, verbatimSymlinks: true, filter });
-    symlinkSync(first, join(state, 'current'));
-  });
+  changes.onUndo(() => [join(state, 'current'), first, madeFileOf(first)].forEach(remove));
+  cpSync(source, first, { recursive: true, verbatimSymlinks: true, filter });
+  recordMade(first);
+  symlinkSync(first, join(state, 'current'));
   changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);
 }
 
 /** Otherwise the next start would serve what was deployed last, and not the app that the command line names. */
-function forgetDeploy({ runDir }: ServicePlan, account: Account, changes: Changes): void {
+function forgetDeploy({ runDir }: ServicePlan, changes: Changes): void {
   const file = join(runDir, 'wishes.json');
-  const text = asUser(account, () => (existsSync(file) ? readFileSync(file, 'utf8') : ''));
+  const text = readPresent(file) ?? '';
   if (!text.includes('isDeployed')) return;
   const { isDeployed, ...rest } = JSON.parse(text);
-  changes.write(file, JSON.stringify(rest), (step) => asUser(account, step));
+  changes.write(file, JSON.stringify(rest));
 }
 
 function writeRecord(
-  { addresses, stopSeconds, defaults, ...service }: ServicePlan,
+  { addresses, stopSeconds, defaults, hookCommand, ...service }: ServicePlan,
   written: Pick<InstalledService, 'digests' | 'launcher'>,
   installed: InstalledService | undefined,
   changes: Changes,

@@ -1,20 +1,20 @@
 import { chmodSync, cpSync, existsSync, lchownSync, lstatSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
+import { findUntrusted } from '@limpet/config';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { packageFiles } from '../package-files.ts';
 import { foldersFrom } from '../start/app-file.ts';
-import { may } from './access.ts';
 import { isInside, walk } from './app-files.ts';
 import { type Changes, statOf } from './changes.ts';
 import type { Service } from './installed-services.ts';
 import { type Account, tryProgram } from './machine.ts';
 
-/* The machine's `limpet` command. Root runs it, so it must not be code that the app can change. */
+/* The machine's `limpet` command. Root runs it, so it must not be code that another user can change. */
 
 export const launcherFile = '/usr/local/bin/limpet';
 const copiesFolder = '/usr/local/lib/limpet';
 
-/** Has root's own copy of Limpet, for a service whose user can change the one in the app. */
+/** Has root's own copy of Limpet, for a service whose own is too old, or can be changed by another user. */
 export const copyFolderOf = (name: string): string => join(copiesFolder, name);
 
 export const isInCopy = (file: string): boolean => isInside(file, copiesFolder);
@@ -72,16 +72,31 @@ function giveToRoot(copy: string): void {
   });
 }
 
-/** Returns the launcher's text. `command` is the Limpet in the app's folder. */
-export function prepareLauncher({ name, node }: Service, command: string, account: Account, changes: Changes): string {
+/** Whether another user can change Limpet's command, or one of the packages beside it. */
+function isExposed(command: string): boolean {
+  if (findUntrusted(command) !== null) return true;
+  const modules = foldersFrom(realpathSync(command)).findLast((folder) => basename(folder) === 'node_modules');
+  if (modules === undefined) return false;
+  const isSuspect = ['(', '-type', 'l', '-o', '!', '-uid', '0', '-o', '-perm', '/022', ')'];
+  const { output } = tryProgram(['find', modules, '-name', '.cache', '-prune', '-o', ...isSuspect, '-print0']);
+  return output.split('\0').some((path) => path !== '' && findUntrusted(path) !== null);
+}
+
+/** Chooses the Limpet and the Node that root runs. `command` is the Limpet in the app's folder. Returns that file, and the launcher's text. */
+export function prepareLauncher(
+  { name, node }: Service,
+  command: string,
+  isTooOld: boolean,
+  account: Account,
+  changes: Changes,
+): { readonly file: string; readonly launcher: string } {
   const copy = copyFolderOf(name);
-  const isExposed = (file: string): boolean =>
-    account.uid !== 0 && foldersFrom(realpathSync(file)).some((path) => may(account, '-w', path));
-  const [isNodeExposed, hasCopy] = [isExposed(node), isInside(packageFiles.manifest, copy)];
-  const needsCopy = isNodeExposed || isExposed(command);
-  if (needsCopy && !hasCopy) copyLimpet(copy, changes);
+  // A service of root runs these files as root anyway.
+  const isNodeExposed = account.uid !== 0 && findUntrusted(node) !== null;
+  const needsCopy = isTooOld || isNodeExposed || (account.uid !== 0 && isExposed(command));
+  if (needsCopy && !isInside(packageFiles.manifest, copy)) copyLimpet(copy, changes);
   if (isNodeExposed && !existsSync(join(copy, 'bin/node'))) copyNode(copy, changes);
   const file = needsCopy ? join(copy, 'limpet/bin/limpet.js') : command;
   const line = formatCommand([isNodeExposed ? join(copy, 'bin/node') : node, '--', file]);
-  return `#!/bin/sh\n# Written by limpet service install.\nexec ${line} "$@"\n`;
+  return { file, launcher: `#!/bin/sh\n# Written by limpet service install.\nexec ${line} "$@"\n` };
 }

@@ -3,12 +3,9 @@ import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
 
-export interface Owner {
+export interface Account {
   readonly uid: number;
   readonly gid: number;
-}
-
-export interface Account extends Owner {
   readonly name: string;
   readonly home: string;
   readonly shell: string;
@@ -19,6 +16,9 @@ export interface Account extends Owner {
 
 /** systemd's PATH for services. `su` and cron may leave out the folders of useradd. */
 export const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+/** Enough for the names of all files of a large repository. */
+const outputBytesMax = 256 * 1024 * 1024;
 
 export const serviceError = (problem: string): LimpetError => new LimpetError('LIMPET_SERVICE', { problem });
 
@@ -34,13 +34,63 @@ export function assertSystemd(remedy = 'use sudo'): void {
   if (!isRoot()) throw serviceError(`only root can change services: ${remedy}, or see the files with --print`);
 }
 
+/** The user as whom `asUser` works now. */
+let actor: Account | null = null;
+
+function switchTo(account: Account | null): void {
+  process.seteuid?.(0);
+  process.setgroups?.(account?.groups ?? [0]);
+  process.setegid?.(account?.gid ?? 0);
+  process.seteuid?.(account?.uid ?? 0);
+  actor = account;
+}
+
+/** Works with files and runs programs with only the rights of a user, so that a link among that user's files cannot mislead root. */
+export function asUser<Result>(account: Account | null, act: () => Result): Result {
+  const before = actor;
+  if (account === before) return act();
+  switchTo(account);
+  try {
+    return act();
+  } finally {
+    switchTo(before);
+  }
+}
+
+/** Makes a step that runs later have the rights of now. */
+export function keepUser<Args extends unknown[]>(step: (...args: Args) => unknown): (...args: Args) => unknown {
+  const account = actor;
+  return (...args) => asUser(account, () => step(...args));
+}
+
+/** Gives up root's rights for good. */
+export function becomeUser({ uid, gid, groups }: Account): void {
+  process.setgroups?.(groups);
+  process.setgid?.(gid);
+  process.setuid?.(uid);
+}
+
+/** The variables that systemd gives the user. */
+export const variablesOf = ({ name, home, shell }: Account) => ({
+  HOME: home,
+  USER: name,
+  LOGNAME: name,
+  SHELL: shell,
+});
+
+interface ProgramResult {
+  readonly isOk: boolean;
+  readonly output: string;
+}
+
 /** Runs a program of the system to its end, without this process's environment. */
-export function tryProgram(
-  [file = '', ...args]: readonly string[],
-  { env, ...options }: SpawnSyncOptions = {},
-): { readonly isOk: boolean; readonly output: string } {
+export function tryProgram(words: readonly string[], given: SpawnSyncOptions = {}): ProgramResult {
+  if (actor !== null) return tryProgramAs(actor, words, given);
+  const [[file = '', ...args], { env, ...options }] = [words, given];
   const { status, error, stdout, stderr } = spawnSync(file, args, {
     cwd: '/',
+    maxBuffer: outputBytesMax,
+    killSignal: 'SIGKILL',
     ...options,
     env: { PATH: systemPath, ...env },
     encoding: 'utf8',
@@ -55,14 +105,17 @@ export function runProgram(words: readonly string[], options: SpawnSyncOptions =
   return output;
 }
 
-/** Runs a program with the groups and variables that systemd gives the user. */
+/** Runs a program as the user, who also enters `cwd`. It has a session of its own, so it cannot reach root's terminal. */
 export function tryProgramAs(
-  { name, uid, gid, home, shell }: Account,
+  account: Account,
   words: readonly string[],
-  options: SpawnSyncOptions = {},
-): ReturnType<typeof tryProgram> {
-  const env = { HOME: home, USER: name, LOGNAME: name, SHELL: shell, ...options.env };
-  return tryProgram(['setpriv', `--reuid=${uid}`, `--regid=${gid}`, '--init-groups', ...words], { ...options, env });
+  { cwd = '/', ...options }: SpawnSyncOptions = {},
+): ProgramResult {
+  const { uid, gid, groups } = account;
+  const become = ['setsid', 'setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join()}`];
+  const enter = ['sh', '-c', 'cd "$0" && exec "$@"', String(cwd)];
+  const env = { ...variablesOf(account), ...options.env };
+  return asUser(null, () => tryProgram([...become, ...enter, ...words], { ...options, env }));
 }
 
 /** `user` is a name or a number. */
@@ -76,18 +129,17 @@ export function findAccount(user: string): Account | null {
   return { name, uid: Number(uid), gid: Number(gid), home, shell, groups, hasOwnGroup };
 }
 
-/** Works with the files of a user as that user, so that a link among them cannot redirect root's writes. */
-export function asUser<Result>({ uid, gid, groups }: Account, act: () => Result): Result {
-  process.setgroups?.(groups);
-  process.setegid?.(gid);
-  process.seteuid?.(uid);
-  try {
-    return act();
-  } finally {
-    process.seteuid?.(0);
-    process.setegid?.(0);
-  }
-}
+/** In a container, files may belong to a number that no user has. */
+export const accountOf = (uid: number): Account =>
+  findAccount(String(uid)) ?? {
+    name: `#${uid}`,
+    uid,
+    gid: uid,
+    home: '/',
+    shell: '',
+    groups: [uid],
+    hasOwnGroup: true,
+  };
 
 /** A Node, by a link in the system's PATH if there is one: the link outlasts an upgrade, and a versioned folder does not. */
 export const findNode = (file = process.execPath): string =>

@@ -1,16 +1,38 @@
-import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { readdirSync, readlinkSync, rmdirSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { findUntrusted } from '@limpet/config';
 import { printable } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { canWrite, findClosed, giveTo, letRead, may } from './access.ts';
-import { findOwnFiles, isInside, listIgnored, listTracked, outermost, sqliteEndings } from './app-files.ts';
-import { type Changes, statOf } from './changes.ts';
-import { stateFolderOf, workingFolderOf } from './installed-services.ts';
-import { type Account, asUser, serviceError } from './machine.ts';
-import { repositoryOf, type ServicePlan } from './service-files.ts';
 import {
-  formatSharedList,
+  envFilePattern,
+  findOwnFiles,
   hasLinkAbove,
+  ignoresContent,
+  isInside,
+  listCloned,
+  listIgnored,
+  listPushed,
+  outermost,
+  sqliteEndings,
+  walk,
+} from './app-files.ts';
+import { type Changes, realOf, statOf } from './changes.ts';
+import {
+  recordFileOf,
+  repositoryOf,
+  type Service,
+  stateFolderOf,
+  userOf,
+  workingFolderOf,
+} from './installed-services.ts';
+import { type Account, asUser, findAccount, serviceError, tryProgram } from './machine.ts';
+import { handOver, linkInAppFolder, makeAppFolder, resolveSafely, takeBack } from './root-changes.ts';
+import {
+  type AppCopy,
+  formatSharedList,
+  holdsCode,
+  isSameFile,
   readSharedList,
   SharedFiles,
   type SharedPath,
@@ -26,185 +48,355 @@ export interface NamedFiles {
   readonly inside: readonly string[];
   /** The same for other places, if a flag names them. Absolute. */
   readonly outside: readonly string[];
-  readonly secretFile: string | null;
+  /** `isConfirmed`: the app cannot have chosen this path. */
+  readonly secretFile: { readonly path: string; readonly isConfirmed: boolean } | null;
 }
 
 const namesMax = 8;
 
-const listed = (paths: readonly string[]): string =>
+export const listed = (paths: readonly string[]): string =>
   printable(paths.slice(0, namesMax).join(', ')) +
   (paths.length > namesMax ? ` and ${paths.length - namesMax} more` : '');
 
-const remedy = (name: string, flag: string, paths: readonly string[]): string =>
-  printable(formatCommand(['limpet', 'service', 'install', '--name', name, ...paths.flatMap((path) => [flag, path])]));
+/** The command that gives each path to `flag`. */
+export const formatInstall = (name: string, flag: string, paths: readonly string[]): string =>
+  printable(
+    formatCommand([
+      ...['limpet', 'service', 'install', '--name', name],
+      ...paths.flatMap((path) => [flag, path.startsWith('-') ? `./${path}` : path]),
+    ]),
+  );
 
 /** For a path that does not exist yet. */
 const isFileName = (path: string): boolean => /^\.env|.\.\w+$/.test(basename(path));
 
-/** The secrets and data of an installation: the app can read and write them, and they outlive its releases. */
+const withEndings = (path: string): readonly string[] => ['', ...sqliteEndings].map((ending) => path + ending);
+
+/**
+ * The secrets and data of an installation: the app can read and write them, and they outlive its releases. Root changes the app's folder
+ * only for what its own flags name, and for what that folder itself has. What the releases or `shared.txt` add concerns only the user.
+ */
 export class OwnFiles {
-  readonly #plan: ServicePlan;
+  readonly #plan: Service;
   readonly #named: NamedFiles;
   readonly #account: Account;
   readonly #changes: Changes;
   readonly #folder: string;
-  /** What the app writes. */
-  readonly #data: readonly string[];
-  /** What moves out of the app's folder, or has moved. */
-  readonly shared: readonly SharedPath[];
+  readonly #state: string;
+  /** What the app writes, and root gives to it. */
+  #data: readonly string[] = [];
+  /** What people edit in the app's folder, and the app only reads. */
+  #settings: readonly string[] = [];
+  /** The lines of `shared.txt`. */
+  #list: readonly SharedPath[] = [];
+  /** What each release has a link for. Without releases, the files that move out of the app's folder. */
+  shared: readonly SharedPath[] = [];
 
   /** Changes nothing. */
-  constructor(plan: ServicePlan, named: NamedFiles, account: Account, changes: Changes) {
+  constructor(plan: Service, named: NamedFiles, account: Account, changes: Changes) {
     [this.#plan, this.#named, this.#account, this.#changes] = [plan, named, account, changes];
-    this.#folder = realpathSync(plan.folder);
-    const writable = outermost(plan.writable ?? []);
-    const linked = [...writable, ...named.shared].find((path) => hasLinkAbove(this.#folder, path));
+    const folder = resolveSafely(plan.folder);
+    if (folder === null)
+      throw serviceError(`another user can change where ${plan.folder} leads: run the command in the real folder`);
+    [this.#folder, this.#state] = [folder, realOf(stateFolderOf(plan.name)) ?? stateFolderOf(plan.name)];
+    const linked = outermost(plan.writable ?? []).find((path) => hasLinkAbove(folder, path));
     if (linked !== undefined) throw serviceError(`a folder above ${linked} is a link: name that folder instead`);
-    if (plan.hasReleases) [this.shared, this.#data] = this.#chooseShared(writable);
-    else {
-      // The folder of a database must be writable too, and that of the code must not.
-      const files = writable.filter((path) => this.#isFile(path) && !canWrite(account, join(this.#folder, path)));
-      [this.shared, this.#data] = [files.map((path) => ({ path, isFallback: false })), writable];
-    }
+  }
+
+  #asUser<Result>(act: () => Result): Result {
+    return asUser(this.#account, act);
   }
 
   get #places(): SharedPlaces {
-    const state = realpathSync(stateFolderOf(this.#plan.name));
-    const root = join(state, 'releases');
-    const entries =
-      this.#plan.hasReleases && statOf(root)?.isDirectory() ? readdirSync(root, { withFileTypes: true }) : [];
-    const releases = entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(root, name));
-    const working = workingFolderOf(this.#plan);
-    const current = existsSync(working) ? realpathSync(working) : this.#folder;
-    return { state, folder: this.#folder, releases: releases.sort(), current };
+    return this.#asUser(() => {
+      const root = join(this.#state, 'releases');
+      const entries =
+        this.#plan.hasReleases && statOf(root)?.isDirectory() ? readdirSync(root, { withFileTypes: true }) : [];
+      const releases = entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(root, name));
+      const current = realOf(workingFolderOf(this.#plan)) ?? this.#folder;
+      return { state: this.#state, folder: this.#folder, releases: releases.sort().reverse(), current };
+    });
+  }
+
+  #homeOf(path: string): string {
+    return join(this.#state, 'shared', path);
+  }
+
+  #isLinkToHome(path: string): boolean {
+    const own = join(this.#folder, path);
+    return statOf(own)?.isSymbolicLink() === true && readlinkSync(own) === this.#homeOf(path);
   }
 
   #isFile(path: string): boolean {
-    const own = join(this.#folder, path);
-    return existsSync(own) ? statOf(realpathSync(own))?.isFile() === true : isFileName(path);
+    const real = realOf(join(this.#folder, path));
+    return real === null ? isFileName(path) : statOf(real)?.isFile() === true;
   }
 
-  #chooseShared(writable: readonly string[]): [readonly SharedPath[], readonly string[]] {
-    const { state, folder, releases } = this.#places;
-    const tracked = listTracked(folder, repositoryOf(this.#plan.name));
-    const found = [folder, ...releases].map((place) => findOwnFiles(place, tracked));
+  /** Call it after `openForReading`, because the user does the search. */
+  chooseShared(): void {
+    const writable = outermost(this.#plan.writable ?? []);
+    if (this.#plan.hasReleases) {
+      const pushed = this.#asUser(() => listPushed(repositoryOf(this.#plan.name)));
+      const cloned = listCloned(this.#folder);
+      this.#asUser(() => this.#chooseForReleases(writable, cloned, pushed));
+      return;
+    }
+    // The folder of a database must be writable too, and that of the code must not.
+    const isClosedFile = (path: string) => this.#isFile(path) && !canWrite(this.#account, join(this.#folder, path));
+    this.shared = this.#asUser(() => writable.filter(isClosedFile)).map((path) => ({ path, isFallback: false }));
+    this.#data = writable;
+  }
+
+  #chooseForReleases(writable: readonly string[], cloned: readonly string[], pushed: readonly string[]): void {
+    const { state, folder, releases, current } = this.#places;
+    const tracked = pushed.length > 0 ? pushed : cloned;
+    const search = (place: string, known: readonly string[]) =>
+      findOwnFiles(place, [...pushed, ...known], (path) => known.length > 0 || ignoresContent(place, path));
+    // Once there is a list, the operator has been told of what the older releases have, and may have left it on purpose.
+    const searched = releases.filter((release) => release === current || statOf(sharedListOf(state)) === undefined);
+    // The app can change the repository, so what that lacks proves nothing about the app's folder.
+    const [found, inReleases] = [search(folder, cloned), searched.map((release) => search(release, tracked))];
     const isClosed = (path: string): boolean => ((statOf(join(folder, path))?.mode ?? 0o4) & 0o4) === 0;
     const ignored = listIgnored(folder);
-    const envFiles = found.flatMap((one) => one.envFiles).filter((path) => !tracked.includes(path) || isClosed(path));
+    const envFiles = [found, ...inReleases]
+      .flatMap((one) => one.envFiles)
+      .filter((path) => !tracked.includes(path) || isClosed(path));
     const settings = this.#named.inside.filter((path) => !tracked.includes(path));
+    const isSetting = (path: string): boolean =>
+      envFilePattern.test(basename(path)) || basename(path) === '.npmrc' || this.#named.inside.includes(path);
+    const data = [...writable, ...found.data, ...this.#named.shared.filter((path) => !isSetting(path))];
     const before = readSharedList(state);
-    const data = [...writable, ...found.flatMap((one) => one.data)];
     const always = [
       ...data,
+      ...inReleases.flatMap((one) => one.data),
       ...this.#named.shared,
       ...envFiles,
       ...[...settings, ...ignored].filter(isClosed),
       ...settings.filter((path) => ignored.some((one) => isInside(path, one))),
       ...before.filter(({ isFallback }) => !isFallback).map(({ path }) => path),
     ];
-    // The hook's list has a line for each path, and a path inside a shared folder is shared already.
-    const paths = outermost([...always, ...settings, ...before.map(({ path }) => path)]).filter(
-      (path) => !/\p{Cc}|^\?/u.test(path) && !path.split('/').includes('..'),
-    );
-    const isPart = (path: string): boolean => sqliteEndings.some((end) => paths.some((one) => one + end === path));
-    const lacking = ignored.filter((path) => !isPart(path) && !paths.some((one) => isInside(path, one)));
+    // The list has a line for each path.
+    const all = [...always, ...settings, ...before.map(({ path }) => path)].filter((one) => !/\p{Cc}|^\?/u.test(one));
+    const isPart = (path: string): boolean => sqliteEndings.some((end) => all.some((one) => one + end === path));
+    const named = findNamedPaths(this.#plan);
+    // A push links the data among such code file by file.
+    const isCode = (path: string): boolean => holdsCode(path, pushed, named);
+    const paths = outermost(all.filter((path) => !isPart(path) && !isCode(path)));
+    const lacking = ignored.filter((path) => !isPart(path) && !all.some((one) => isInside(path, one)));
     if (lacking.length > 0)
       this.#changes.say(
-        `warning: git ignores ${listed(lacking)}, so a push does not bring that. If the app needs it, and the build does not make it, run: ${remedy(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
+        `warning: git ignores ${listed(lacking)}, so a push does not bring that. If the app needs it, and the build does not make it, run: ${formatInstall(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
       );
-    const shared = paths.filter((path) => !isPart(path)).map((path) => ({ path, isFallback: !always.includes(path) }));
-    return [shared, outermost([...data, ...this.#named.shared.filter((path) => !this.#isFile(path))])];
+    this.shared = paths.map((path) => ({ path, isFallback: !always.includes(path) }));
+    this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...this.#named.shared];
+    this.#list = [...this.shared, ...before.filter(({ path }) => isCode(path))];
+    this.#data = outermost(data.filter((path) => !isCode(path) && paths.some((one) => isInside(path, one))));
   }
 
-  /** Whether `move` has work to do, for which the service must stop. */
-  get needsStop(): boolean {
-    const files = new SharedFiles(this.#places, this.#account, this.#changes);
-    return this.shared.some((one) => files.findUnlinked(one).length > 0);
+  /** Earlier releases of Limpet have moved root's files to `shared`, where the app can replace them. */
+  #takeBackRootFiles(): void {
+    const installedMs = statOf(recordFileOf(this.#plan.name))?.mtimeMs ?? 0;
+    walk(this.#folder, (path, isFolder) => {
+      const name = basename(path);
+      if (isFolder) return !/^(?:node_modules|\.git)$/.test(name) && findUntrusted(join(this.#folder, path)) === null;
+      if (!this.#isLinkToHome(path) || this.#plan.writable?.some((one) => isInside(path, one))) return false;
+      const own = join(this.#folder, path);
+      // Root's tools run what these say. A later ctime may mean that the app has given that name to another file of root's.
+      const isRun = /^(?:limpet\.config\..*|\.npmrc)$/i.test(name);
+      if (takeBack(own, this.#homeOf(path), ({ ctimeMs }) => !isRun || ctimeMs <= installedMs, this.#changes))
+        this.#changes.say(`moved ${printable(path)} back to ${this.#folder}, where the app cannot replace it`);
+      else if (isRun)
+        this.#changes.say(
+          `warning: the app can replace ${printable(own)}, which is a link. Read that file, and then run: ${printable(formatCommand(['cp', '--remove-destination', this.#homeOf(path), own]))}`,
+        );
+      return false;
+    });
   }
 
   /** Lets the user read what the app's folder has, and the files that Limpet's flags name. Returns whether it could not before. */
   openForReading(former: Account | null): boolean {
     const [account, { outside, secretFile }] = [this.#account, this.#named];
     if (account.uid === 0) return false;
+    if (this.#plan.hasReleases) this.#takeBackRootFiles();
     // Limpet reads its secret file only if no group can.
-    if (secretFile !== null && existsSync(secretFile) && giveTo(account, realpathSync(secretFile), this.#changes))
-      this.#changes.say(`gave ${secretFile} to the user ${account.name}`);
-    const shared = join(stateFolderOf(this.#plan.name), 'shared');
-    const below = (root: string) =>
-      statOf(root)?.isDirectory() ? findClosed(root, account).map((path) => join(root, path)) : [];
+    const secret = secretFile && resolveSafely(secretFile.path);
+    if (
+      secret !== null &&
+      secretFile?.isConfirmed &&
+      statOf(secret)?.isFile() &&
+      giveTo(account, secret, this.#changes)
+    )
+      this.#changes.say(`gave ${secretFile.path} to the user ${account.name}`);
+    if (secret !== null && secretFile?.isConfirmed === false && !may(account, '-r', secret))
+      this.#changes.say(
+        `warning: the user ${account.name} cannot read ${printable(secret)}. To give it that file, name it with --secret-file`,
+      );
     const closed = [
-      ...[this.#folder, shared].flatMap(below),
+      ...findClosed(this.#folder, account).map((path) => join(this.#folder, path)),
       ...outside.filter((path) => statOf(path)?.isFile() && !may(account, '-r', path)),
-    ];
-    const opened = new Set(closed.filter((path) => letRead(path, account, former, this.#changes)));
+    ].filter((path) => path !== secret);
+    const opened = new Set(
+      closed.filter((path) => letRead(resolveSafely(path) ?? path, account, former, this.#changes)),
+    );
     const others = closed.filter((path) => !opened.has(path) && !may(account, '-r', path));
     if (opened.size > 0) this.#changes.say(`let the user ${account.name} read ${listed(outermost([...opened]))}`);
     if (others.length > 0)
       this.#changes.say(
-        `warning: the user ${account.name} cannot read ${listed(others)}, which another group uses. If the app needs that, add the user to the group with usermod -aG, and restart the service`,
+        `warning: the user ${account.name} cannot read ${listed(others)}. Limpet opens no file that another group uses, and none of root's in a folder that others can write. If the app needs that, open it with chgrp and chmod, or with usermod -aG, and restart the service`,
       );
     return opened.size > 0;
   }
 
-  /** Moves the shared paths to their one place, and links them. */
-  move(): void {
-    const files = new SharedFiles(this.#places, this.#account, this.#changes);
-    for (const one of this.shared) {
-      if (files.findUnlinked(one).length === 0) continue;
-      files.gather(
-        one,
-        this.#data.some((path) => isInside(path, one.path)),
-      );
-      const home = files.homeOf(one.path);
-      if (statOf(home) === undefined && !isFileName(one.path)) this.#changes.makeFolder(home, this.#account);
-      if (!this.#plan.hasReleases) this.#changes.say(`moved ${one.path} to ${home}, and left a link in its place`);
-    }
+  /** Gives the data to the user. Returns whether an owner has changed. */
+  openForWriting(): boolean {
+    const given = this.#data.filter((path) => !hasLinkAbove(this.#folder, path) && this.#letWrite(path));
+    if (given.length > 0) this.#changes.say(`let the user ${this.#account.name} write ${listed(given)}`);
+    return given.length > 0;
   }
 
-  /** Call it after `move`. It also tells the hook and the operator which paths are shared. Returns whether an owner has changed. */
-  openForWriting(): boolean {
+  #letWrite(path: string): boolean {
+    const own = join(this.#folder, path);
+    const isMoved = this.shared.some((one) => isInside(path, one.path));
+    if (statOf(own) === undefined && isMoved) return false;
+    makeAppFolder(own, this.#changes);
+    const real = this.#isLinkToHome(path) ? this.#homeOf(path) : own;
+    return withEndings(real).filter((one) => giveTo(this.#account, one, this.#changes)).length > 0;
+  }
+
+  /** A link that a person has made keeps its target, a folder stays on its own disk, and what the app does not write stays root's. */
+  #findAppCopy(path: string): AppCopy {
+    const [own, stat] = [join(this.#folder, path), statOf(join(this.#folder, path))];
+    if (stat === undefined || hasLinkAbove(this.#folder, path) || this.#isLinkToHome(path)) return 'none';
+    if (!this.#data.includes(path)) return this.#settings.includes(path) ? 'stays' : 'none';
+    if (stat.isSymbolicLink()) return 'stays';
+    const isMounted = stat.dev !== statOf(this.#state)?.dev || tryProgram(['mountpoint', '-q', own]).isOk;
+    return stat.isDirectory() && isMounted ? 'stays' : 'moved';
+  }
+
+  #needsLinkInAppFolder(path: string): boolean {
+    const isMissing = !hasLinkAbove(this.#folder, path) && statOf(join(this.#folder, path)) === undefined;
+    return isMissing && this.#data.includes(path);
+  }
+
+  #hasWork(files: SharedFiles, shared: SharedPath): boolean {
+    const { path } = shared;
+    const copy = this.#findAppCopy(path);
+    if (copy === 'moved' || this.#needsLinkInAppFolder(path)) return true;
+    return this.#asUser(() => {
+      const [home, own] = [this.#homeOf(path), join(this.#folder, path)];
+      const lacksLink = copy === 'stays' && (statOf(home) === undefined || isSameFile(home, own));
+      return lacksLink || files.findUnlinked(shared).length > 0;
+    });
+  }
+
+  /** Whether `move` has work to do, for which the service must stop. */
+  get needsStop(): boolean {
+    const files = new SharedFiles(this.#places, this.#changes);
+    return this.shared.some((one) => this.#hasWork(files, one));
+  }
+
+  /** Moves the data to its one place, and links the shared paths. Call it after `openForWriting`. */
+  move(): void {
+    const [account, changes] = [this.#account, this.#changes];
+    const files = new SharedFiles(this.#places, changes);
+    for (const one of this.shared.filter((shared) => this.#hasWork(files, shared))) {
+      const [own, home, aside] = [
+        join(this.#folder, one.path),
+        this.#homeOf(one.path),
+        files.asideOf(this.#folder, one.path),
+      ];
+      const copy = this.#findAppCopy(one.path);
+      if (copy === 'moved') {
+        if (statOf(own)?.uid !== account.uid) throw serviceError(this.#adviseChown(one.path, own));
+        this.#asUser(() => changes.makeFolder(dirname(aside), 0o700));
+        for (const ending of ['', ...sqliteEndings]) handOver(own + ending, aside + ending, account, changes);
+      }
+      this.#asUser(() => {
+        files.gather(one, copy);
+        if (statOf(home) === undefined && !isFileName(one.path)) changes.makeFolder(home);
+      });
+      if (this.#needsLinkInAppFolder(one.path)) linkInAppFolder(own, home, changes);
+      if (!this.#plan.hasReleases && copy !== 'stays')
+        changes.say(`moved ${one.path} to ${home}, and left a link in its place`);
+    }
+    this.#asUser(() => changes.onCommit(() => removeEmptyLeft(this.#state, files.asideOf(this.#folder, '.'))));
+    this.#asUser(() => this.#report());
+  }
+
+  #adviseChown(path: string, real: string): string {
+    const chown = formatCommand(['chown', '-hR', this.#account.name, real]);
+    return printable(
+      `the app cannot write ${path}, and Limpet does not give ${real} away. If that is the app's, run: ${chown}`,
+    );
+  }
+
+  /** Tells the push and the operator which paths are shared, and what the app cannot write. */
+  #report(): void {
     const { name, hasReleases } = this.#plan;
     const [account, state] = [this.#account, stateFolderOf(name)];
-    const given = this.#data.filter((path) => !hasLinkAbove(this.#folder, path) && this.#letWrite(path));
-    if (given.length > 0) this.#changes.say(`let the user ${account.name} write ${listed(given)}`);
+    for (const path of this.#data) {
+      const real = realOf(join(this.#folder, path));
+      if (real !== null && !canWrite(account, real)) this.#changes.say(`warning: ${this.#adviseChown(path, real)}`);
+    }
     if (!hasReleases) {
       const closed = findOwnFiles(this.#folder, []).data.filter(
         (path) => !canWrite(account, join(this.#folder, path)) && !this.#data.includes(path),
       );
       if (closed.length > 0)
         this.#changes.say(
-          `warning: ${listed(closed)} ${closed.length === 1 ? 'is' : 'are'} read-only for the app. If it writes there, run: ${remedy(name, '--writable', closed)}`,
+          `warning: ${listed(closed)} ${closed.length === 1 ? 'is' : 'are'} read-only for the app. If it writes there, run: ${formatInstall(name, '--writable', closed)}`,
         );
-      return given.length > 0;
+      return;
     }
-    this.#changes.write(sharedListOf(state), formatSharedList(this.shared), (step) => asUser(account, step));
+    this.#changes.write(sharedListOf(state), formatSharedList(this.#list));
     const paths = printable(this.shared.map(({ path }) => path).join(', '));
     this.#changes.say(
       paths === ''
         ? 'each release has only what is pushed and built. Name secrets and data that must outlive it with --shared <path>'
         : `all releases share ${paths} in ${state}/shared. Add more with --shared <path>`,
     );
-    return given.length > 0;
   }
+}
 
-  #letWrite(path: string): boolean {
-    const [account, own] = [this.#account, join(this.#folder, path)];
-    const home = join(stateFolderOf(this.#plan.name), 'shared', path);
-    if (statOf(own) === undefined) {
-      this.#changes.makeFolder(join(own, '..'));
-      this.#changes.makeFolder(own, account);
-      return true;
-    }
-    // A database that the app has yet to make.
-    if (!existsSync(own) && readlinkSync(own) === home) return false;
-    const real = existsSync(own) ? realpathSync(own) : own;
-    // The app may have changed a link, so root gives away only what is at the path itself, or at its shared place.
-    if (existsSync(own) && (real === own || real === join(this.#places.state, 'shared', path)))
-      return ['', ...sqliteEndings].filter((ending) => giveTo(account, real + ending, this.#changes)).length > 0;
-    if (!canWrite(account, own))
-      this.#changes.say(
-        `warning: ${printable(path)} is a link to ${printable(real)}, which the app cannot write. Run: ${printable(formatCommand(['chown', '-R', account.name, real]))}`,
-      );
-    return false;
-  }
+/** The paths that stay shared even if git tracks them: those of `--shared`, and the files of `--writable`. */
+export const findNamedPaths = ({ shared = [], writable = [] }: Service): readonly string[] => [
+  ...shared,
+  ...writable.filter(isFileName),
+];
+
+/** What root hands over passes through `left/`. */
+function removeEmptyLeft(state: string, aside: string): void {
+  if (statOf(aside) === undefined) return;
+  tryProgram(['find', aside, '-type', 'd', '-empty', '-delete']);
+  if (readdirSync(join(state, 'left')).length === 0) rmdirSync(join(state, 'left'));
+}
+
+/** Says where the data and the secrets of a service are, and which of them would go with its user. */
+export function describeOwnFiles(service: Service): readonly string[] {
+  const account = findAccount(userOf(service));
+  if (account === null) return [];
+  return asUser(account, () => {
+    const state = realOf(stateFolderOf(service.name)) ?? stateFolderOf(service.name);
+    const named = [...readSharedList(state).map(({ path }) => path), ...(service.writable ?? [])];
+    const places = [join(state, 'shared'), realOf(workingFolderOf(service)) ?? service.folder];
+    const found = places.map((place) => findOwnFiles(place, [], () => false));
+    const paths = outermost([...named, ...found.flatMap(({ data, envFiles }) => [...data, ...envFiles])]);
+    const kept = paths.flatMap((path) => {
+      const real = places.map((place) => realOf(join(place, path))).find((one) => one !== null);
+      return real === undefined ? [] : [{ path, real }];
+    });
+    const others = ['repo.git', 'releases', 'left'].filter((name) => statOf(join(state, name)) !== undefined);
+    const all = [...kept, ...others.map((path) => ({ path, real: join(state, path) }))];
+    const home = realOf(account.home);
+    const lost = all.filter(({ real }) => home !== null && isInside(real, home)).map(({ path }) => path);
+    if (home !== null && isInside(realOf(service.runDir) ?? service.runDir, home)) lost.push('the sessions');
+    return [
+      ...kept.map(({ path, real }) => `${path} is at ${real}`),
+      ...(lost.length === 0 || account.uid === 0
+        ? []
+        : [
+            `warning: userdel -r ${account.name} would delete ${home}, and with it ${lost.join(', ')}. Copy what you need first`,
+          ]),
+    ];
+  });
 }

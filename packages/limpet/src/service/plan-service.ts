@@ -1,24 +1,29 @@
 import { lookup } from 'node:dns/promises';
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { loadSettings, planPools, type ResolvedOptions, type Settings } from '@limpet/config';
+import { flagOf, loadSettings, planPools, type ResolvedOptions, type Settings } from '@limpet/config';
 import { type Invocation, usageError } from '../command-line/command.ts';
 import { packageFiles } from '../package-files.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { logicalFolder } from '../start/release-link.ts';
 import { findLoginNode, isLogin } from './account.ts';
 import { isInside, pathBelow } from './app-files.ts';
+import { realOf } from './changes.ts';
 import {
   findServiceAt,
   type InstalledService,
   onlyService,
+  repositoryOf,
   stateFolderOf,
+  userOf,
   workingFolderOf,
 } from './installed-services.ts';
 import { isInCopy } from './launcher.ts';
-import { findAccount, findNode, isRoot, systemPath } from './machine.ts';
+import { asUser, findAccount, findNode, isRoot, systemPath } from './machine.ts';
 import type { NamedFiles } from './own-files.ts';
-import { repositoryOf, type ServicePlan } from './service-files.ts';
+import { addressesOfSocket, portOf } from './ports.ts';
+import { isOpenToApp, loadAsUser } from './read-settings.ts';
+import type { ServicePlan } from './service-files.ts';
 
 /** Valid for a user and for a unit. */
 const namePattern = /^[a-z][a-z0-9_-]{0,30}$/;
@@ -27,6 +32,7 @@ const ownFlags: readonly string[] = ['--name', '--git', '--print', '--user', '--
 const requestSeconds = 60;
 /** What a stop may take besides the time that requests and the app's own shutdown have. */
 const saveSeconds = 90;
+const rootPortMax = 1_023;
 const commandInApp = 'node_modules/limpet/bin/limpet.js';
 
 export interface InstallRequest {
@@ -66,8 +72,14 @@ export async function planService(call: Invocation, installed: InstalledService 
   // The service will not have the variables of this shell.
   const sources = { flags: new Map(Object.entries(flags)), environment: {}, folder, problems: call.problems };
   if (!existsSync(folder)) throw usageError(`the app's folder ${folder} is missing`);
-  const resolved = await loadSettings(sources);
+  const user = chooseUser(call, name, installed);
+  const node = chooseNode(call, installed);
+  // The user as whom the app has run so far, or is to run.
+  const account = isRoot() ? findAccount(installed === undefined ? (user ?? name) : userOf(installed)) : null;
+  const resolved = await loadSettings({ ...sources, loader: loadAsUser(account, node, folder) });
   const { settings, origins, file } = resolved;
+  const isObeyed = file === null || !isOpenToApp(file.path, account);
+  if (!isObeyed && installed !== undefined) assertNoNewLowPort(resolved, name);
   // The deploy hook needs the app's name, relative to the service's folder.
   const words = typed.length === 0 && file?.app !== undefined && file.folder === folder ? [file.app] : typed;
   const hasApp = words.length + rest.length > 0;
@@ -87,19 +99,22 @@ export async function planService(call: Invocation, installed: InstalledService 
   if (!hasReleases && call.flags.has('--shared'))
     throw usageError('--shared is for the releases of --git. To let the app write a path, use --writable');
   const place = { name, folder, hasReleases };
-  const user = chooseUser(call, name, installed);
-  const appFile = hasApp ? findAppFile({ words, rest, folder: realpathSync(folder), environment: {} }, settings) : null;
+  const app = { words, rest, folder: realpathSync(folder), environment: {} };
+  const appFile = hasApp ? asUser(account, () => findAppFile(app, settings)) : null;
   const pathsOf = (flag: string): readonly string[] =>
     (call.flags.get(flag) ?? []).map((path) => readOwnPath(flag, path, folder, appFile));
   const writable = [...new Set([...(installed?.writable ?? []), ...pathsOf('--writable')])];
-  const named = { shared: pathsOf('--shared'), ...findNamedFiles(resolved, file?.path ?? null, folder) };
+  const named = { shared: pathsOf('--shared'), ...findNamedFiles(resolved, file?.path ?? null, folder, isObeyed) };
+  const shared = [...new Set([...(installed?.shared ?? []), ...named.shared])];
   const command = commandFor(folder, workingFolderOf(place));
   const plan: ServicePlan = {
     ...place,
     ...(user !== undefined && { user }),
     ...(writable.length > 0 && { writable }),
+    ...(shared.length > 0 && { shared }),
     runDir: origins.runDir === 'default' ? join(stateFolderOf(name), 'limpet') : settings.runDir,
-    node: chooseNode(call, installed),
+    node,
+    hookCommand: commandFor(folder),
     command: isInCopy(command) ? (installed?.command ?? command) : command,
     start: { words, flags, rest },
     addresses: await addressesOf(settings),
@@ -114,6 +129,18 @@ export async function planService(call: Invocation, installed: InstalledService 
     ],
   };
   return { plan, settings, named, namesApp: former === undefined };
+}
+
+/** Only root may open these ports, so the app must not get one by changing its configuration file. */
+function assertNoNewLowPort({ settings, origins }: ResolvedOptions, name: string): void {
+  const present = addressesOfSocket(name).map(portOf);
+  for (const option of ['port', 'redirectPort'] as const) {
+    const port = settings[option];
+    if (origins[option] === 'file' && port !== null && port > 0 && port <= rootPortMax && !present.includes(port))
+      throw usageError(
+        `the configuration file asks for port ${port}, which only root may open, and the app may have chosen that: confirm it with ${flagOf(option)} ${port}`,
+      );
+  }
 }
 
 /** Undefined for the service's own system user. */
@@ -170,11 +197,12 @@ function readOwnPath(flag: string, text: string, folder: string, appFile: string
   return path;
 }
 
-/** Root opens a file outside the app's folder only if a flag names it, because the app may have changed the configuration file. */
+/** Root opens a file outside the app's folder only if a flag names it. `isObeyed`: the app cannot have changed the configuration. */
 function findNamedFiles(
   { settings, origins }: ResolvedOptions,
   configFile: string | null,
   folder: string,
+  isObeyed: boolean,
 ): Omit<NamedFiles, 'shared'> {
   const options = ['config', 'envFile', 'secretFile', 'tlsCert', 'tlsKey', 'upstreamCa', 'errorPages'] as const;
   const files = options.flatMap((option) =>
@@ -184,14 +212,12 @@ function findNamedFiles(
       .filter(({ inside }) => inside !== null || origins[option] === 'flag'),
   );
   const secret = files.find(({ option }) => option === 'secretFile');
-  const isTrusted =
-    secret !== undefined &&
-    existsSync(secret.path) &&
-    (origins.secretFile === 'flag' || isInside(realpathSync(secret.path), realpathSync(folder)));
+  const isConfirmed = (path: string): boolean =>
+    origins.secretFile === 'flag' || (isObeyed && isInside(realOf(path) ?? '', realpathSync(folder)));
   return {
     inside: files.flatMap(({ inside }) => inside ?? []),
     outside: files.flatMap(({ path, inside }) => (inside === null ? path : [])),
-    secretFile: isTrusted ? secret.path : null,
+    secretFile: secret === undefined ? null : { path: secret.path, isConfirmed: isConfirmed(secret.path) },
   };
 }
 

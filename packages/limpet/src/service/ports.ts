@@ -1,8 +1,7 @@
 import { once } from 'node:events';
-import { existsSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { options } from '@limpet/config';
+import { findConfigFiles, options } from '@limpet/config';
 import { readPresent } from './changes.ts';
 import { type InstalledService, workingFolderOf } from './installed-services.ts';
 import { serviceError } from './machine.ts';
@@ -18,6 +17,11 @@ function split(address: string): { readonly host: string; readonly port: number 
   return { host: host === '' ? '::' : host, port: Number(port) };
 }
 
+export const addressesOfSocket = (name: string): readonly string[] =>
+  addressesIn(readPresent(join(unitsFolder, `${name}.socket`)));
+
+export const portOf = (address: string): number => split(address).port;
+
 /** Whether only one of the two can be listened on at a time. */
 export function overlaps(one: string, other: string): boolean {
   const covers = (wide: string, host: string): boolean =>
@@ -30,14 +34,13 @@ export function overlaps(one: string, other: string): boolean {
 function adminAddressOf(service: InstalledService): string | null {
   if (service.adminAddress !== undefined) return service.adminAddress;
   const [folder, { flags }] = [workingFolderOf(service), service.start];
-  const hasFile =
-    '--config' in flags || (existsSync(folder) && readdirSync(folder).some((name) => /^limpet\.config\./i.test(name)));
+  const hasFile = '--config' in flags || findConfigFiles(folder).length > 0;
   const port = flags['--admin-port']?.[0] ?? (hasFile ? null : options.adminPort.byDefault);
   return port === null ? null : `${options.adminHost.byDefault}:${port}`;
 }
 
 const addressesOf = (service: InstalledService): readonly string[] => [
-  ...addressesIn(readPresent(join(unitsFolder, `${service.name}.socket`))),
+  ...addressesOfSocket(service.name),
   ...[adminAddressOf(service) ?? []].flat(),
 ];
 

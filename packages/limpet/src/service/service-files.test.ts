@@ -11,6 +11,7 @@ const shop: ServicePlan = {
   start: { words: ['app.mjs'], flags: {}, rest: [] },
   addresses: ['127.0.0.1:8080'],
   stopSeconds: 152,
+  hookCommand: '/srv/shop/node_modules/limpet/bin/limpet.js',
   defaults: ['LIMPET_STOP_TIMEOUT=60s', 'LIMPET_HANG_KILL=30s'],
 };
 
@@ -37,6 +38,6 @@ describe('the files of a service', () => {
     [['npm', 'start'], [], "'npm start'"],
     [[], ['node', 'app.js'], "'node app.js'"],
   ])('have the hook deploy %j with %j', (words, rest, line) => {
-    expect(formatHook({ ...shop, start: { words, flags: {}, rest } })).toContain(`\nset -- ${line}\n`);
+    expect(formatHook({ ...shop, start: { words, flags: {}, rest } })).toContain(`/bin/limpet.js receive ${line}\n`);
   });
 });

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { packageFiles } from '../package-files.ts';
-import { type Service, startArguments, stateFolderOf, userOf, workingFolderOf } from './installed-services.ts';
+import { repositoryOf, type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
 import { systemPath } from './machine.ts';
 
 /* The texts of a service's files. docs/limpet.service and docs/limpet.socket are made from them. */
@@ -12,6 +12,8 @@ export interface ServicePlan extends Service {
   /** For the socket unit: the public port, and then the one that redirects. */
   readonly addresses: readonly string[];
   readonly stopSeconds: number;
+  /** The file of the `limpet` that takes pushes. It is not that of a release, which may be older or broken. */
+  readonly hookCommand: string;
   /** Variables for options whose default does not suit a service, and which the user has not set. Every Limpet from 0.2.0 on must accept them. */
   readonly defaults: readonly string[];
 }
@@ -22,8 +24,6 @@ export interface ServiceFile {
 }
 
 export const unitsFolder = '/etc/systemd/system';
-
-export const repositoryOf = (name: string): string => join(stateFolderOf(name), 'repo.git');
 
 /** `%` begins a specifier anywhere in a unit. */
 const literal = (text: string): string => text.replaceAll('%', '%%');
@@ -131,13 +131,15 @@ ExecStopPost=-/bin/sh -c '${ifOrphans}; exec "$$@"' - ${commandLine([node, comma
 `;
 
 /** The manual's hook, for this app and this Node. */
-export function formatHook({ start: { words, rest }, node }: Service): string {
+export function formatHook({ start: { words, rest }, node, hookCommand }: ServicePlan): string {
   const line = [...words, ...rest];
   // `limpet deploy` takes a command as one word.
   const app = words.length === 1 ? [...words, ...(rest.length === 0 ? [] : ['--', ...rest])] : [formatCommand(line)];
-  return readFileSync(packageFiles.hook, 'utf8')
-    .replace(/^set -- .*$/m, () => `set -- ${formatCommand(app)}`)
-    .replace(/^set -eu$/m, (found) => `${found}\nPATH=${formatCommand([dirname(node)])}:$PATH`);
+  const receive = formatCommand([node, '--', hookCommand, 'receive', ...app]);
+  return readFileSync(packageFiles.hook, 'utf8').replace(
+    /^exec .*$/m,
+    () => `PATH=${formatCommand([dirname(node)])}:$PATH\nexec ${receive}`,
+  );
 }
 
 export const filesOf = (plan: ServicePlan): readonly ServiceFile[] => [

@@ -1,12 +1,13 @@
-import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isInside, sqliteEndings } from './app-files.ts';
-import { type Changes, readPresent, statOf } from './changes.ts';
-import { type Owner, serviceError, tryProgram } from './machine.ts';
+import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings, uploadsPattern } from './app-files.ts';
+import { type Changes, readPresent, realOf, statOf } from './changes.ts';
+import { runProgram, serviceError, tryProgram } from './machine.ts';
 
 /*
- * A shared path lives once, in `shared/` of the service's own folder. The app's folder and each release have a link to it. Nothing here
- * deletes content: of two copies that differ, one goes to `left/`.
+ * Each release has a link to a shared path in `shared/` of the service's own folder. Data lives there. For a file that people edit, such as
+ * .env, `shared/` has a link to the app's folder. All of this runs as the service's user, and none of it deletes content: of two copies
+ * that differ, one goes to `left/`.
  */
 
 export interface SharedPath {
@@ -16,7 +17,7 @@ export interface SharedPath {
   readonly isFallback: boolean;
 }
 
-/** The hook reads this file. Each line has a path, with `?` in front of a fallback. */
+/** A push reads this file, and root does not obey it. Each line has a path, with `?` in front of a fallback. */
 export const sharedListOf = (state: string): string => join(state, 'shared.txt');
 
 export const readSharedList = (state: string): readonly SharedPath[] =>
@@ -24,23 +25,25 @@ export const readSharedList = (state: string): readonly SharedPath[] =>
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '')
-    .map((line) => ({ path: line.replace(/^\?|\/+$/g, ''), isFallback: line.startsWith('?') }));
+    .map((line) => ({ path: line.replace(/^\??(?:\.\/)?|\/+$/g, ''), isFallback: line.startsWith('?') }))
+    .filter(({ path }) => path.split('/').every((name) => !/^\.{0,2}$|\p{Cc}/u.test(name)));
 
 export const formatSharedList = (paths: readonly SharedPath[]): string =>
   paths.map(({ path, isFallback }) => `${isFallback ? '?' : ''}${path}\n`).join('');
 
-const realOf = (path: string): string | null => (existsSync(path) ? realpathSync(path) : null);
-
-/** Whether a folder between `root` and the last name of `path` is a link. Root must not follow a link that the app may have made. */
-export function hasLinkAbove(root: string, path: string): boolean {
-  const above = dirname(path);
-  return above !== '.' && (statOf(join(root, above))?.isSymbolicLink() === true || hasLinkAbove(root, above));
-}
+/**
+ * Whether git's files at a shared path are code, of which each release gets its own. They are not if the operator has named the path, or
+ * in a folder for uploads, which must stay one folder for the files that users add.
+ */
+export const holdsCode = (path: string, tracked: readonly string[], named: readonly string[]): boolean =>
+  !named.some((one) => isInside(path, one)) &&
+  !uploadsPattern.test(basename(path)) &&
+  tracked.some((file) => file === path || (isInside(file, path) && !isPlaceholder(file)));
 
 /** Larger files are not read into memory. */
 const comparedBytesMax = 16 * 1024 * 1024;
 
-function isSameFile(one: string, other: string): boolean {
+export function isSameFile(one: string, other: string): boolean {
   const [first, second] = [statOf(one), statOf(other)];
   if (first?.isSymbolicLink() && second?.isSymbolicLink()) return readlinkSync(one) === readlinkSync(other);
   if (!first?.isFile() || !second?.isFile() || first.size !== second.size) return false;
@@ -57,21 +60,25 @@ export interface SharedPlaces {
   readonly state: string;
   /** The app's folder, without links. */
   readonly folder: string;
-  /** The oldest first. */
+  /** The newest first. */
   readonly releases: readonly string[];
   /** The one of these folders that the service runs. */
   readonly current: string;
 }
 
+/** What the app's folder has at a shared path: nothing, a copy that root has handed over to `asideOf`, or one that stays there. */
+export type AppCopy = 'none' | 'moved' | 'stays';
+
 /** Gathers the copies of shared paths. The service must not run meanwhile. */
 export class SharedFiles {
   readonly #places: SharedPlaces;
-  readonly #owner: Owner;
   readonly #changes: Changes;
+  readonly #startMs = Date.now();
+  /** For the files and folders that have come to `shared/`, where they were before. */
+  readonly #origins = new Map<string, string>();
 
-  constructor(places: SharedPlaces, owner: Owner, changes: Changes) {
+  constructor(places: SharedPlaces, changes: Changes) {
     this.#places = places;
-    this.#owner = owner;
     this.#changes = changes;
   }
 
@@ -79,93 +86,120 @@ export class SharedFiles {
     return join(this.#places.state, 'shared', path);
   }
 
-  /** The folders that do not have their link yet. The one that the service runs is the last. */
-  findUnlinked({ path, isFallback }: SharedPath): readonly string[] {
-    const { folder, releases, current } = this.#places;
-    return [folder, ...releases]
-      .toSorted((one, other) => Number(one === current) - Number(other === current))
-      .filter((place) => {
-        if (hasLinkAbove(place, path)) return false;
-        const [own, stat] = [join(place, path), statOf(join(place, path))];
-        if (stat === undefined) return true;
-        if (place !== folder && isFallback) return false;
-        if (stat.isSymbolicLink()) return statOf(this.homeOf(path)) === undefined && existsSync(own);
-        return realOf(this.homeOf(path)) !== own;
-      });
+  /** Where a copy from `place` goes if the app does not use it. */
+  asideOf(place: string, path: string): string {
+    const name = place === this.#places.folder ? 'app' : basename(place);
+    return join(this.#places.state, 'left', `${name}-${this.#startMs}`, path);
   }
 
-  /** `isData`: the app writes the path. Otherwise people edit it, so its newest copy counts. */
-  gather(shared: SharedPath, isData: boolean): void {
+  /** The releases that do not have their link yet. */
+  findUnlinked({ path, isFallback }: SharedPath): readonly string[] {
+    return this.#places.releases.filter((release) => {
+      if (hasLinkAbove(release, path)) return false;
+      const [own, stat] = [join(release, path), statOf(join(release, path))];
+      if (stat === undefined) return true;
+      if (isFallback) return false;
+      if (stat.isSymbolicLink()) return statOf(this.homeOf(path)) === undefined && realOf(own) !== null;
+      return realOf(this.homeOf(path)) !== own;
+    });
+  }
+
+  /** The copy that the app uses now wins. After it come the shared one, that of the app's folder, and those of the newest releases. */
+  gather(shared: SharedPath, appCopy: AppCopy): void {
     const { path } = shared;
     const { state, folder, current } = this.#places;
     const home = this.homeOf(path);
     if (hasLinkAbove(state, join('shared', path)))
       throw serviceError(`a folder above ${home} is a link: replace it with a real folder`);
-    const places = this.findUnlinked(shared);
-    const isNew = statOf(home) === undefined;
+    const releases = this.findUnlinked(shared);
     this.#makeFoldersAbove(path);
-    for (const place of places) {
-      const own = join(place, path);
+    if (appCopy === 'stays') this.#linkToAppFolder(path);
+    const places = [...(appCopy === 'moved' ? [folder] : []), ...releases];
+    for (const place of places.toSorted((one, other) => Number(other === current) - Number(one === current))) {
+      const own = place === folder ? this.asideOf(folder, path) : join(place, path);
       const stat = statOf(own);
-      if (stat === undefined) this.#changes.makeFolder(dirname(own), place === folder ? undefined : this.#owner);
-      else if (statOf(home) === undefined && this.#staysInPlace(place, path)) {
-        this.#changes.link(home, realpathSync(own));
+      if (stat?.isSymbolicLink()) {
+        // A link that a person has made keeps its target.
+        if (statOf(home) === undefined) this.#changes.link(home, realOf(own) ?? own);
         continue;
-      } else if (stat.isSymbolicLink()) continue;
-      else {
-        const target = realOf(home) ?? home;
-        if (!isInside(target, realpathSync(state)) && !isInside(target, folder)) {
-          this.#changes.say(
-            `warning: ${own} stays as it is, because ${home} is a link to ${target}: move its files there`,
-          );
-          continue;
-        }
-        const isNewer = !isData && stat.mtimeMs > (statOf(target)?.mtimeMs ?? 0);
-        const aside = join('left', `${place === folder ? 'app' : basename(place)}-${Date.now()}`, path);
-        this.#merge(own, target, place === current || (isData ? isNew : isNewer), aside);
-        for (const rest of [own, ...sqliteEndings.map((ending) => own + ending)].filter(statOf))
-          this.#changes.remove(rest);
       }
+      if (stat !== undefined) {
+        if (place !== folder) this.#adopt(own);
+        const isFile = statOf(realOf(home) ?? home)?.isFile() === true;
+        const isOutdated = isFile && place === current && !isSameFile(own, realOf(home) ?? home);
+        if (isOutdated && statOf(home)?.isSymbolicLink()) this.#unlinkHome(path, own);
+        this.#merge(place, path, realOf(home) ?? home);
+      }
+      if (place === folder) continue;
+      this.#changes.makeFolder(dirname(own));
       this.#changes.link(own, home);
     }
+  }
+
+  /** The user cannot move or write what root has put into a release, but can replace it with a copy. */
+  #adopt(own: string): void {
+    const isForeign = ['!', '-type', 'l', '!', '-uid', String(process.geteuid?.())];
+    if (tryProgram(['find', own, ...isForeign, '-print', '-quit']).output === '') return;
+    const copy = `${own}.copied-by-limpet-${process.pid}`;
+    this.#changes.onUndo(() => rmSync(copy, { recursive: true, force: true }));
+    runProgram(['cp', '-aT', own, copy]);
+    this.#changes.remove(own);
+    this.#changes.move(copy, own);
+  }
+
+  #linkToAppFolder(path: string): void {
+    const [home, own] = [this.homeOf(path), join(this.#places.folder, path)];
+    if (statOf(home)?.isFile() && isSameFile(home, own)) this.#changes.remove(home);
+    if (statOf(home) === undefined) this.#changes.link(home, own);
+  }
+
+  #unlinkHome(path: string, used: string): void {
+    const home = this.homeOf(path);
+    this.#changes.say(`warning: ${realOf(home)} differs from ${used}, which the app uses, and which is now ${home}`);
+    this.#changes.remove(home);
   }
 
   /** They are as closed to other users as those in the app's folder. */
   #makeFoldersAbove(path: string): void {
     const above = dirname(path);
     if (above !== '.') this.#makeFoldersAbove(above);
-    const mode = above === '.' ? undefined : statOf(join(this.#places.folder, above))?.mode;
-    this.#changes.makeFolder(this.homeOf(above), this.#owner, ((mode ?? 0o755) & 0o777) | 0o700);
+    const stat = above === '.' ? undefined : statOf(join(this.#places.folder, above));
+    this.#changes.makeFolder(this.homeOf(above), ((stat?.isDirectory() ? stat.mode : 0o755) & 0o755) | 0o700);
   }
 
-  /** A link that a person has made keeps its target, and a folder stays on its own disk. */
-  #staysInPlace(place: string, path: string): boolean {
-    const own = join(place, path);
-    if (statOf(own)?.isSymbolicLink()) return realOf(own) !== null;
-    const isMounted =
-      statSync(own).dev !== statSync(this.#places.state).dev || tryProgram(['mountpoint', '-q', own]).isOk;
-    return place === this.#places.folder && statSync(own).isDirectory() && isMounted;
-  }
-
-  /** Moves into `to` what it lacks. What stays at `from` is there too. `aside`: where the loser of two different files goes. */
-  #merge(from: string, to: string, wins: boolean, aside: string): void {
+  /** Moves to `to` what it lacks of the copy that `place` has of `path`, and leaves nothing of that copy in `place`. */
+  #merge(place: string, path: string, to: string): void {
+    const origin = join(place, path);
+    const from = place === this.#places.folder ? this.asideOf(place, path) : origin;
     const present = statOf(to);
-    if (present === undefined) this.#move(from, to);
-    else if (present.isDirectory() && statOf(from)?.isDirectory() && !isDatabaseFolder(to)) {
+    if (present === undefined) {
+      this.#move(from, to);
+      this.#origins.set(to, origin);
+    } else if (present.isDirectory() && statOf(from)?.isDirectory() && !isDatabaseFolder(to)) {
       const names = new Set(readdirSync(from));
       const isPart = (name: string): boolean =>
         sqliteEndings.some((ending) => name.endsWith(ending) && names.has(name.slice(0, -ending.length)));
-      for (const name of names)
-        if (!isPart(name)) this.#merge(join(from, name), join(to, name), wins, join(aside, name));
-    } else if (!isSameFile(from, to) || sqliteEndings.some((ending) => statOf(from + ending)?.size)) {
-      const { state } = this.#places;
-      if (hasLinkAbove(state, aside)) throw serviceError(`${state}/left is a link: replace it with a real folder`);
-      this.#changes.makeFolder(join(state, dirname(aside)), this.#owner, 0o700);
-      this.#move(wins ? to : from, join(state, aside));
-      if (wins) this.#move(from, to);
-      this.#changes.say(
-        `warning: two copies of ${to} differed. The app uses ${wins ? `that from ${from}` : 'the shared one'}, and the other is now ${join(state, aside)}`,
-      );
+      for (const name of names) if (!isPart(name)) this.#merge(place, join(path, name), join(to, name));
+      // What the app's folder had and the app does not use is at its place in `left/` already.
+      if (from === origin) this.#changes.remove(from);
+    } else if (
+      isSameFile(from, to) &&
+      !sqliteEndings.some((end) => statOf(from + end)?.size || statOf(to + end)?.size)
+    ) {
+      for (const rest of ['', ...sqliteEndings].map((ending) => from + ending).filter(statOf))
+        this.#changes.remove(rest);
+    } else {
+      const wins = place === this.#places.current;
+      const aside = this.asideOf(wins ? 'shared' : place, path);
+      this.#changes.makeFolder(dirname(aside), 0o700);
+      if (aside !== from) this.#move(wins ? to : from, aside);
+      if (wins) {
+        this.#move(from, to);
+        this.#origins.set(to, origin);
+      }
+      const [moved, source] = [...this.#origins].findLast(([one]) => isInside(to, one)) ?? [];
+      const used = moved === undefined ? 'the shared one' : `that from ${source}${to.slice(moved.length)}`;
+      this.#changes.say(`warning: two copies of ${to} differed. The app uses ${used}, and the other is now ${aside}`);
     }
   }
 

@@ -1,0 +1,25 @@
+import { once } from 'node:events';
+import { rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+
+/** In the working directory, because the path of a socket must be short. A socket is free again when its process has been killed. */
+const lockFile = 'limpet-push.sock';
+
+/** Waits until no other push is being deployed. Returns the function that lets the next one begin. */
+export async function lockPushes(onWait: () => void): Promise<() => void> {
+  for (;;) {
+    const server = createServer((waiting) => waiting.on('error', () => {}).unref());
+    try {
+      await once(server.listen(lockFile), 'listening');
+      return () => void server.close();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
+    }
+    await new Promise((resolve) =>
+      connect(lockFile, onWait)
+        .on('error', ({ code }: NodeJS.ErrnoException) => code === 'ECONNREFUSED' && rmSync(lockFile, { force: true }))
+        .on('close', resolve)
+        .resume(),
+    );
+  }
+}

@@ -1,0 +1,57 @@
+import { readFileSync, statSync } from 'node:fs';
+import { extname } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { type ConfigLoader, decodeText, findUntrusted, loadInProcess } from '@limpet/config';
+import { may } from './access.ts';
+import { statOf } from './changes.ts';
+import { type Account, accountOf, asUser, isRoot, tryProgramAs } from './machine.ts';
+
+/* How the install gets the content of the app's configuration file. Root only parses and validates it. */
+
+const nobodyUid = 65_534;
+/** A module may never end. */
+const moduleTimeoutMs = 60_000;
+
+const printExport = `const { default: values = null } = await import(process.argv[1]);
+process.stdout.write('\\n' + JSON.stringify(values), () => process.exit());`;
+
+/**
+ * The service's user reads the file. If there is no such user yet, or the file is closed to that user, root reads a file that it trusts,
+ * and the owner reads any other. `node` is one that the service's user can run.
+ */
+export function loadAsUser(account: Account | null, node: string, folder: string): ConfigLoader {
+  const own = loadInProcess();
+  const chooseReader = (path: string): Account | null => {
+    if (!isRoot()) return null;
+    if (account !== null && account.uid !== 0 && may(account, '-r', path)) return account;
+    const untrusted = findUntrusted(path);
+    if (untrusted === null) return null;
+    const owner = accountOf(statOf(path)?.uid || untrusted.uid || nobodyUid);
+    return may(owner, '-r', path) ? owner : null;
+  };
+  return {
+    async readText(path) {
+      const reader = chooseReader(path);
+      if (reader === null) return await own.readText(path);
+      return asUser(reader, () => {
+        if (!statSync(path).isFile()) throw new Error('it is not a file');
+        return decodeText(readFileSync(path));
+      });
+    },
+    async importModule(path) {
+      const reader = chooseReader(path);
+      if (reader === null) return await own.importModule(path);
+      const words = [node, '--input-type=module', '-e', printExport, pathToFileURL(path).href];
+      const { isOk, output } = tryProgramAs(reader, words, { cwd: folder, timeout: moduleTimeoutMs });
+      if (!isOk) throw new Error(`as the user ${reader.name}: ${/^\w*Error\b.*/m.exec(output)?.[0] ?? output}`);
+      // The module may print lines of its own.
+      return JSON.parse(output.slice(output.lastIndexOf('\n') + 1));
+    },
+  };
+}
+
+/** Whether the app may have chosen what the file says. A module runs as the app's user, so the app can influence its result. */
+export const isOpenToApp = (path: string, account: Account | null): boolean =>
+  account !== null &&
+  account.uid !== 0 &&
+  (findUntrusted(path) !== null || (extname(path) === '.mjs' && may(account, '-r', path)));

@@ -1,0 +1,138 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { appAt } from './app.ts';
+import { setupMs, TestHost, tarballName } from './host.ts';
+
+/* Pushes to an app that writes files which the install could not know. The tests of a service go on from each other. */
+
+const host = new TestHost();
+beforeAll(() => host.boot().then(() => host.run('apt-get install -y git')), setupMs);
+afterAll(() => host.remove());
+
+/** Runs the command that a refused push has printed. */
+async function shareAsTold(output: string): Promise<string> {
+  const [, command = ''] = /as root: (.*?)\s*$/m.exec(output) ?? [];
+  expect(command, output).toContain('limpet service install');
+  return await host.run(`cd /\n${command}`);
+}
+
+const list = (state: string, paths: string): Promise<string> =>
+  host.run(`cd ${state}\nfind ${paths} -name node_modules -prune -o -printf '%p %l\\n' | sort`);
+
+describe('an app that makes its database after the install', () => {
+  const app = appAt(host, '/srv/orders', 8100);
+  const state = '/var/lib/orders';
+  const asApp = (line: string): Promise<string> =>
+    host.run(`cd ${state}/current\nrunuser -u orders -- sh -c '${line}'`);
+
+  test('keeps it: the push stops, changes nothing, and prints the command that shares it', async () => {
+    await app.create();
+    await app.run(`${app.install} --git`);
+    expect(await app.push('echo 1 >counter.json\nmkdir content\necho a >content/a.md')).toContain('serves all users');
+    await app.put('/rows/a');
+    const machine = async () => [
+      await list(state, 'current releases shared made'),
+      await host.run(`cat ${state}/repo.git/refs/heads/main`),
+    ];
+    const before = await machine();
+    const output = await app.push('true');
+    expect(output).toContain('limpet service install --name orders --shared shop.db ');
+    expect(await machine()).toEqual(before);
+    await shareAsTold(output);
+    expect(await app.push('true')).toContain('serves all users');
+    expect([await app.put('/rows/b'), await app.get('/rows')]).toEqual(['saved', 'a b']);
+  });
+
+  test('gets one line for logs, caches and build output', async () => {
+    await asApp('mkdir logs .cache dist && echo a | tee logs/out .cache/a dist/a.js error.log');
+    const output = await app.push('true');
+    expect(output).toContain('serves all users');
+    expect(output.split('\n').filter((line) => /logs|cache|dist|error\.log/.test(line))).toHaveLength(1);
+  });
+
+  test('stops for a changed tracked file and for new files, and goes on without those that the push names', async () => {
+    await asApp('echo 2 >counter.json && mkdir -p "user files/1" && echo a >"user files/1/a"');
+    expect(await app.push('true')).toContain("git push -o leave=counter.json -o 'leave=user files'");
+    const output = await app.push('true', 'main', "-o 'leave=user files'");
+    expect(output).toMatch(/--shared counter\.json\s*$/m);
+    await shareAsTold(output);
+    expect(await app.push('true', 'main', "-o 'leave=user files'")).toContain('serves all users');
+    expect(await host.run(`cd ${state}\ncat current/counter.json 'previous/user files/1/a'`)).toBe('2\na');
+  });
+
+  test('has nothing in shared from a push that fails or is rolled back', async () => {
+    await app.run('limpet service install --shared content');
+    const before = await list(state, 'shared');
+    const add = 'mkdir -p content/new\necho b >content/new/b.md';
+    expect(await app.push(`${add}\nnpm pkg set scripts.build=false`)).toContain('the build has failed');
+    expect(await list(state, 'shared')).toBe(before);
+    expect(await app.push('npm pkg delete scripts\necho "throw 1" >>app.mjs')).toContain('was rolled back');
+    expect(await list(state, 'shared')).toBe(before);
+    expect(await app.push('cp /srv/orders/app.mjs .')).toContain('serves all users');
+    expect(await host.run(`cat ${state}/shared/content/new/b.md`)).toBe('b');
+  });
+
+  test('keeps its uploads if the build replaces their link', async () => {
+    await app.put('/uploads/a');
+    expect(await app.push('npm pkg set scripts.build="rm uploads; mkdir uploads"')).toContain('serves all users');
+    expect(await app.get('/uploads/a')).toBe('bytes of /uploads/a');
+  });
+
+  const supervisorFolder = 'readlink /proc/$(systemctl show --value -p MainPID orders)/cwd';
+  /** Restarts the service as soon as the new nodes start. They wait for /run/go, and then run `rest`. */
+  async function restartDuringPush(rest: string): Promise<string> {
+    const wait = `(await import('node:fs')).writeFileSync('/dev/shm/starting', ''); while (!(await import('node:fs')).existsSync('/run/go')) await new Promise((done) => setTimeout(done, 50));`;
+    host.write('/srv/wait.mjs', `${wait}\n${rest}\n`);
+    await host.run('rm -f /run/go /dev/shm/starting');
+    const pushing = app.push('cat /srv/wait.mjs /srv/orders/app.mjs >app.mjs');
+    await host.until('test -e /dev/shm/starting');
+    const pid = await host.run('systemctl show --value -p MainPID orders');
+    await host.run('systemctl restart --no-block orders');
+    await host.until(`test ! -e /proc/${pid}\ntouch /run/go`);
+    return await pushing;
+  }
+
+  test('serves the new release, with its files, after a restart during the push', async () => {
+    expect(await restartDuringPush('')).toContain('now serves the new release');
+    expect(await host.run(supervisorFolder)).toBe(await host.run(`readlink ${state}/current`));
+    expect(await app.get('/rows')).toBe('a b');
+  });
+
+  test('returns to the old release if the new one cannot start after such a restart', async () => {
+    const before = await host.run(`readlink ${state}/current`);
+    expect(await restartDuringPush('throw new Error("broken");')).toContain('Nothing was deployed');
+    await host.until('systemctl is-active orders');
+    expect([await host.run(supervisorFolder), await app.get('/rows')]).toEqual([before, 'a b']);
+  });
+
+  test('is told at the uninstall where its data is, and what userdel -r would delete', async () => {
+    const output = await app.run('limpet service uninstall');
+    for (const line of [
+      `shop.db is at ${state}/shared/shop.db`,
+      `uploads is at ${state}/shared/uploads`,
+      '.env is at /srv/orders/.env',
+    ])
+      expect(output).toContain(line);
+    expect(output).toMatch(
+      /userdel -r orders would delete \/var\/lib\/orders, and with it content, counter.json, shop.db, uploads,/,
+    );
+  });
+});
+
+describe('a folder of migrations that 0.3.0 has taken for data', () => {
+  const app = appAt(host, '/srv/ledger', 8110);
+  const read = (path: string): Promise<string> => host.run(`cd /var/lib/ledger/current\ncat ${path}`);
+
+  test('is code again after the next install, and keeps the data in it', async () => {
+    await app.create('/srv/0.3.0.tgz');
+    await app.run(`mkdir db\necho one >db/001.sql\necho rows >db/rows.json\n${app.install} --git`);
+    const broken = 'mkdir db\necho one >db/001.sql\necho wrong >db/002.sql\necho "throw 1" >>app.mjs';
+    expect(await app.push(broken)).toContain('was rolled back');
+    expect(await read('db/002.sql')).toBe('wrong');
+    await app.run(`npm install /srv/shop/${tarballName}\nnpx limpet service install`);
+    const output = await app.push('cp /srv/ledger/app.mjs .\necho right >db/002.sql');
+    expect(output).toContain('serves all users');
+    expect(await read('db/001.sql db/002.sql db/rows.json')).toBe('one\nright\nrows');
+    expect(await app.run('limpet service install')).not.toMatch(/wrote|warning/);
+    expect(await read('db/002.sql db/rows.json')).toBe('right\nrows');
+  });
+});
