@@ -64,6 +64,15 @@ describe('the guard for Passport', () => {
     expect(await nameOf(ann)).toBe(name);
     await expect.poll(warnings).toEqual([expect.stringContaining(warning)]);
   });
+
+  test('does nothing in an app with two Passports', async () => {
+    const { post, restart } = await start({ STAFF: 'yes' });
+    const ann = await post('/join/ann');
+    expect((await ann.get('/staff')).body).toBe('root');
+    await restart();
+    await post('/join/ann');
+    expect(await nameOf(ann)).toBe('ann');
+  });
 });
 
 describe("a session store of the app's own", () => {

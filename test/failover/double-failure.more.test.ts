@@ -24,7 +24,7 @@ test('no buddy, two nodes die at once: fresh sessions, and the count of the lost
   const told = reports?.map(({ lost }) => Number(lost)).reduce((sum, lost) => sum + lost, 0);
   expect(told).toBe(truth.fresh);
   // A worker's last report may be half a second old, so the figure is never called exact.
-  for (const { msg, lost } of reports ?? []) expect(msg).toContain(`lost about ${lost}`);
+  for (const { msg, lost } of reports ?? []) expect(msg).toMatch(new RegExp(`about ${lost} sessions? (was|were) lost`));
   expect(reports?.map(({ lostIsExact }) => lostIsExact)).toEqual([false, false]);
   const status = await waitUntil(
     async () => {

@@ -91,9 +91,9 @@ const nodePanel = ({ node, buddy, mayKill, dashboardUrl }: PageFacts): Html | nu
     : html`<section class="cluster" aria-label="Your node">
 <div><p>Node <b data-node>${node}</b> serves you.
 <span data-fact="buddy"${buddy === null ? html` hidden` : null}>If it dies, its buddy takes over: <b>${buddy}</b>.</span></p>
-<p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p>
-${dashboardUrl === null ? null : html`<p>Watch all nodes on <a href="${dashboardUrl}" target="_blank" rel="noreferrer">the dashboard</a>. For its buttons, open the address that <code>npm run dashboard</code> prints.</p>`}</div>
+<p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p></div>
 ${mayKill ? html`<form method="post" action="/kill"><button class="quiet">Kill <span data-node>${node}</span> for ${downSeconds} s</button></form>` : null}
+${dashboardUrl === null ? null : html`<p>Watch all nodes on <a href="${dashboardUrl}" target="_blank" rel="noreferrer">the dashboard</a>. For its buttons, open the address that <code>npm run dashboard</code> prints.</p>`}
 </section>`;
 
 /** Shows where the response came from. `live.js` keeps the first two chips up to date. */

@@ -54,7 +54,7 @@ function describeSessions({ node, sessions: all, took, lost, lostIsExact, succes
   const kept = all - (lost ?? 0);
   const verb = (n: number, one: string, several: string): string => `${sessions(n)} ${n === 1 ? one : several}`;
   const losses = lost ? [`${lostIsExact ? '' : 'about '}${verb(lost, 'was', 'were')} lost`] : [];
-  if (kept <= 0) return losses[0] ?? 'it had no sessions';
+  if (kept <= 0) return losses[0] ?? (successor === 'others' ? 'no session was lost' : 'it had no sessions');
   if (takers.length === 0)
     return successor === 'others'
       ? `${verb(kept, 'stays', 'stay')} in the store`

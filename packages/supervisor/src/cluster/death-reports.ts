@@ -133,7 +133,11 @@ export class DeathReports {
   stopAwaiting(node: string, staysDown = false): void {
     for (const open of this.#open) {
       open.awaited.delete(node);
-      if (staysDown && open.draft.node === node) open.isReturnKnown = true;
+      if (staysDown && open.draft.node === node) {
+        open.isReturnKnown = true;
+        // Nobody takes its sessions over meanwhile.
+        open.isSettled ||= open.draft.successor === 'next-worker';
+      }
       this.#finishIfComplete(open);
     }
   }
