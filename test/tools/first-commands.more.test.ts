@@ -52,9 +52,9 @@ test('says when npm has taken a flag for itself', async () => {
 test('says how it has read each time without a unit', async () => {
   const flags = [
     '--kill-timeout',
-    '20',
+    '200',
     '--upstream',
-    'http://127.0.0.1:1',
+    'n1=http://127.0.0.1:1',
     '--health-check',
     '/up;every=500',
     '--idle',
@@ -63,7 +63,7 @@ test('says how it has read each time without a unit', async () => {
   const { code, stderr } = await limpet('check', ...flags);
   expect([code, stderr.match(/^.* is \d+(?=, which has no unit)/gm)?.sort()]).toEqual([
     0,
-    ['--health-check every is 500', '--kill-timeout is 20'],
+    ['--health-check every is 500', '--kill-timeout is 200'],
   ]);
 });
 
