@@ -40,7 +40,7 @@ async function startOwn(build) {
   };
   const kill = (at) => {
     process.kill(cluster.workers[at], 'SIGKILL');
-    return until((status) => status.settled && status.nodes.every(({ health }) => health === 'healthy'));
+    return until((status) => status.settled && status.nodes.every(({ health }) => health === 'alive'));
   };
   const deploy = async () => {
     await cluster.command('deploy', build === null ? file : join(build, 'app.mjs'));

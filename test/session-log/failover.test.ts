@@ -99,12 +99,12 @@ describe('the session log', () => {
     const engine = engineOf(members, n1);
     const held = (await engine.open(id, request)) as SessionHandle;
     members.publish([n2], [n1]);
-    void engine.commit(held, request, { ...changeOf({ n: 2 }), answer: new Uint8Array([7]) });
+    void engine.commit(held, request, { ...changeOf({ n: 2 }), answer: Buffer.from([7]) });
     members.kill(n1);
     members.publish([n2]);
     const again = await homeEngine(members, id).open(id, request);
     expect(valuesOf(again)).toEqual({ n: 2 });
-    expect((again as SessionHandle).log.get(request)?.response).toEqual(new Uint8Array([7]));
+    expect((again as SessionHandle).log.get(request)?.response).toEqual(Buffer.from([7]));
     expect(await increment(members, id, request)).toMatchObject({ kind: 'duplicate' });
   });
 

@@ -38,6 +38,18 @@ export interface View extends ViewNumber {
   readonly hashVersion: 1;
 }
 
+/**
+ * The view in the one shape that all views of a process have. A parsed view has a shape for each set of members and optional fields, and V8
+ * discards the compiled code of a request's whole path when it meets a new one: at a death, just when the survivors need their speed.
+ */
+export function withUniformShape(view: View): View {
+  const { term, number, ring, homing, slowStart, leaving, copies, keyId, hashVersion } = view;
+  // An object without a prototype is a hash table, whatever its keys.
+  const members: Record<string, unknown> = Object.create(null);
+  for (const { id, incarnation, arm } of Object.values(view.members)) members[id] = { id, incarnation, arm };
+  return { term, number, ring, homing, slowStart, leaving, members, copies, keyId, hashVersion } as View;
+}
+
 /** Negative when a is older than b, 0 when the same, positive when newer. */
 export const compareViews = (a: ViewNumber, b: ViewNumber): number => a.term - b.term || a.number - b.number;
 

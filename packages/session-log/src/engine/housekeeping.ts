@@ -144,6 +144,8 @@ export class Housekeeping {
     const { log, now } = this.#options;
     const isCurrent = (round: SweepCounts | null) => round?.view === view && round.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
+    // The next step of a slow start would outdate the count, and move again what has been copied. Requests take the sessions that they need.
+    if (view.slowStart !== undefined && view.leaving.length === 0 && !isCrowded(log.room.usage)) return null;
     const isCounted = isCurrent(this.#last);
     if (isCounted && (now() < this.#restUntilMs || this.#isQuiet())) return null;
     this.#keys.length = 0;

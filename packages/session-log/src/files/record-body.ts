@@ -138,8 +138,9 @@ export class ByteReader {
   bytes(): Uint8Array {
     const length = this.count();
     const begin = this.#skip(length);
-    // Copy, because the value may live for hours and must not hold on to the read buffer.
-    const copy = new Uint8Array(length);
+    // Copy, because the value may live for hours and must not hold on to the read buffer. A Buffer, like the values that
+    // requests write: at a second shape, V8 would discard the compiled code that handles them.
+    const copy = Buffer.alloc(length);
     copy.set(this.#buffer.subarray(begin, begin + length));
     return copy;
   }
@@ -276,7 +277,8 @@ export function writeView(to: ByteWriter, { term, number }: ViewNumber): void {
   to.count(number);
 }
 
-export const readView = (from: ByteReader): ViewNumber => ({ term: from.number(), number: from.count() });
+/** `Math.trunc` makes a small integer of the double, so that the result has the shape of every other view number. */
+export const readView = (from: ByteReader): ViewNumber => ({ term: Math.trunc(from.number()), number: from.count() });
 
 function writeAttributes(to: ByteWriter, attributes: ReadonlyMap<string, Encoded>): void {
   to.count(attributes.size);

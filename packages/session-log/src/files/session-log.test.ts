@@ -4,7 +4,7 @@ import type { KeyName, RequestId, SessionId } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { logFolder, nextId, TestLogOwner, wholeOf } from './members.test-suite.ts';
 
-const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const bytes = (text: string): Uint8Array => Buffer.from(text);
 const segmentsOf = (folder: string, name: string): readonly string[] =>
   readdirSync(join(folder, name))
     .sort()

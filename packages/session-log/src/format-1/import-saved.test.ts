@@ -67,7 +67,7 @@ test('imports each session of an earlier version by its newest record', async ()
 
 test('imports the response that a file has stored under an Idempotency-Key', async () => {
   const [files, folder, id] = [logFolder(), logFolder(), idOf()];
-  const [key, request, answer] = ['k'.repeat(22) as KeyName, '1'.repeat(32) as RequestId, new Uint8Array([7])];
+  const [key, request, answer] = ['k'.repeat(22) as KeyName, '1'.repeat(32) as RequestId, Buffer.from([7])];
   const kept = [{ key, print: 'p', request, state: 'committed', answer, until: 8_000 } as const];
   await importSavedSessions([written(files, 'n1.1.app.sessions', [saved(id, 1, { kept })])], folder, filter);
   const reader = new TestLogOwner(folder, 'n1.1');

@@ -31,9 +31,9 @@ const tag = { null: 0x30, undefined: 0x5f, true: 0x54, false: 0x46, int32: 0x49,
 /** The longest string on the fast path, which keeps the byte arrays small and cheap for V8 to allocate. */
 const lengthMax = 61;
 
-/** The start of a value, with room for `more` bytes. */
+/** The start of a value, with room for `more` bytes. A Buffer, like the result of `serialize`, so that all values have one shape. */
 function ofTag(what: number, more = 0): Uint8Array {
-  const bytes = new Uint8Array(headBytes + 1 + more);
+  const bytes = Buffer.alloc(headBytes + 1 + more);
   bytes[0] = mark;
   bytes[1] = version;
   bytes[2] = what;

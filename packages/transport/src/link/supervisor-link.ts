@@ -1,4 +1,5 @@
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
+import { withUniformShape } from '@limpet/core';
 import { InputTimeout } from '../process/input-timeout.ts';
 import { every, processPace } from '../process/pace.ts';
 import { dial } from './dial.ts';
@@ -103,7 +104,9 @@ export class SupervisorLink {
       this.#welcome = message;
       this.#cancelOrphanTimer();
     }
-    this.#options.onMessage(message);
+    this.#options.onMessage(
+      message.kind === 'views' ? { ...message, views: message.views.map(withUniformShape) } : message,
+    );
   }
 
   #cancelOrphanTimer(): void {
