@@ -9,11 +9,14 @@ export class Batch {
 const sizeMin = 2;
 /** Half of the backlog of Node's servers, so that a whole window of new connections fits into it. */
 const sizeMax = 256;
-const sizeAtStart = 64;
-/** The window holds as many requests as the worker reads in a quarter of the queue's wait, within these times. */
-const spanMsMin = 75;
-/** A worker that reads for this long sends its next heartbeat well before it becomes suspect. */
-const spanMsMax = 300;
+/** The window holds as many requests as the worker reads in this time. */
+const spanMs = 75;
+/**
+ * Up to `sizeUsual` requests, it holds what the worker reads in this longer time. So a worker whose turns are long for another reason, such
+ * as a background job, still gets many requests in each turn. It sends its next heartbeat well before it becomes suspect.
+ */
+const longSpanMs = 400;
+const sizeUsual = 64;
 
 /**
  * Limits the requests that lie unread in a worker's sockets, where their order is the kernel's. A request counts as read when its response
@@ -21,7 +24,7 @@ const spanMsMax = 300;
  * loop makes requests wait.
  */
 export class SendWindow {
-  #size = sizeAtStart;
+  #size = sizeUsual;
   #open = new Batch();
   /** The batch before the running ping. Null if there is no such ping. */
   #pinged: Batch | null = null;
@@ -69,15 +72,11 @@ export class SendWindow {
     this.#read = 0;
   }
 
-  /**
-   * Fits the window to the rate at which the worker has read requests. `queuedMs`: the longest wait in the queue. It widens the window, so
-   * that a worker whose turns are long for other reasons, such as a background job, still gets enough requests in each turn.
-   */
-  endPing(nowMs: number, queuedMs: number): void {
-    const read = this.#read + (this.#pinged?.unread ?? 0);
+  /** Fits the window to the rate at which the worker has read requests. */
+  endPing(nowMs: number): void {
     const tookMs = Math.max(1, nowMs - this.#pingedAtMs);
-    const spanMs = clamp(queuedMs / 4, spanMsMin, spanMsMax);
-    const fitting = Math.ceil((read * spanMs) / tookMs);
+    const perMs = (this.#read + (this.#pinged?.unread ?? 0)) / tookMs;
+    const fitting = Math.round(Math.max(perMs * spanMs, Math.min(perMs * longSpanMs, sizeUsual)));
     // A quick reply with few requests shows a lack of requests, and no limit of the worker.
     this.#size = clamp(tookMs <= spanMs ? Math.max(this.#size, fitting) : fitting, sizeMin, sizeMax);
     this.#pinged = null;

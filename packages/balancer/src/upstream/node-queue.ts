@@ -65,14 +65,9 @@ export class NodeQueue {
     this.#node = node;
   }
 
-  /** The longest wait of a request that is still here. */
-  get waitMs(): number {
-    return this.#line.waitMs(performance.now());
-  }
-
   /** The worker takes requests, but too few. One that takes none is blocked, which the supervisor reports. */
   get isOverloaded(): boolean {
-    const isStanding = this.#line.isNewestFirst || this.waitMs >= standingMs;
+    const isStanding = this.#line.isNewestFirst || this.#line.waitMs(performance.now()) >= standingMs;
     return isStanding && performance.now() - this.#sentAtMs < standingMs;
   }
 
@@ -173,7 +168,7 @@ export class NodeQueue {
     const accepted = spare === 0 ? null : this.#node.pool.openSpare(spare);
     this.#window.beginPing(performance.now());
     ping(this.#node.endpoint, () => {
-      this.#window.endPing(performance.now(), this.waitMs);
+      this.#window.endPing(performance.now());
       this.#isRefusing = accepted?.() === 0;
       this.serve();
     });
