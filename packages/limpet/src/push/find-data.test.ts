@@ -101,3 +101,13 @@ describe.each([true, false])('the search for data, with a record: %s', (hasRecor
     });
   });
 });
+
+test('lets a file go that the build has made and the app has changed, unless it is a store', () => {
+  const built = 'public/sitemap.xml seed.db state.json';
+  const made = { ...code, ...Object.fromEntries(built.split(' ').map((path) => [path, 'built'])) };
+  expect(compare(filled(built), { made })).toEqual({
+    data: ['seed.db', 'state.json'],
+    derived: ['public/sitemap.xml'],
+    unpushed: [],
+  });
+});

@@ -119,8 +119,11 @@ class UsedRelease {
     if (isDerived(this.#folder, mainFileOf(this.#folder, path))) return isNew ? 'derived' : null;
     if (!isNew) return this.#classifyCopied(path, next);
     // Without a record, a file that the new build has made too is taken for the old build's.
-    const isBuilt = this.#record === null && this.#commit !== undefined && next !== null && !pushed.has(path);
-    return isBuilt && !isDatabase(file) ? null : 'data';
+    const isBuilt =
+      this.#commit !== undefined && (this.#record?.files.has(path) ?? (next !== null && !pushed.has(path)));
+    // A build may also make the first content of a store.
+    const isStore = isDatabase(file) || foldersAbove(path).some((one) => dataFolderPattern.test(one));
+    return isBuilt && !isStore && !(this.#record !== null && path.endsWith('.json')) ? 'derived' : 'data';
   }
 
   /** The file was in the app's folder before the service ran, so only its place and its type tell what it is. */

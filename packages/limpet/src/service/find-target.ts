@@ -170,14 +170,16 @@ export function findCheckTarget(call: Invocation): Target {
   return owner ?? { kind: 'here', call };
 }
 
-/** For a command that runs an app. Root runs the app that it names, but none that a service can change. */
+/** For a command that runs an app. Root runs the app that it names, but none whose code or data a service can change. */
 export function findAppTarget(call: Invocation): Target {
   if (!isRoot()) return { kind: 'here', call };
   const [word] = call.words;
   const app = word !== undefined && existsSync(resolve(call.folder, word)) ? resolve(call.folder, word) : null;
-  for (const path of [call.folder, app ?? []].flat().filter((one) => findUntrusted(one) !== null)) {
+  for (const path of [call.folder, app ?? []].flat()) {
     const owner = findOwningService(path);
-    if (owner === null) continue;
+    // Even in a folder of root's, the app would follow the links to its data.
+    const hasData = owner?.service?.hasReleases || owner?.service?.writable !== undefined;
+    if (owner === null || (!hasData && findUntrusted(path) === null)) continue;
     call.screen.err(`limpet: this runs as the user ${owner.account.name}, whose service uses ${path}`);
     return owner;
   }
