@@ -14,10 +14,16 @@ import {
 } from '../processes/death-watch.ts';
 import { describeOverdueEnd } from '../processes/failed-starts.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
-import { findRemedy, formatDirectStart, killDaemons } from '../processes/start-diagnosis.ts';
+import {
+  findDaemons,
+  findRemedy,
+  formatDirectStart,
+  killDaemons,
+  type WorkerChild,
+} from '../processes/start-diagnosis.ts';
 import type { WorkerEnd } from '../processes/workers.ts';
 import { removeSockets } from '../run-directory/run-directory.ts';
-import { type ClusterContext, copiesOf } from './context.ts';
+import { type ClusterContext, copiesOf, isEnding } from './context.ts';
 import { deathReportMs } from './death-reports.ts';
 import { countCrash } from './deploys/rollout-steps.ts';
 import { onNodeDown } from './operations.ts';
@@ -26,6 +32,9 @@ import type { PublishedView, ViewEffect } from './view-loop.ts';
 
 /** How long a signalled worker may take to die before `killNode` gives up on it. */
 const killWaitMs = 10_000;
+/** A daemon may take this long to listen, so that it is not killed in the middle of its start, as in a migration. */
+const daemonStartMs = 10_000;
+const daemonPollMs = 100;
 /** A worker sends its figures twice a second, unless it hangs. */
 const statsWaitMs = 2_000;
 
@@ -39,14 +48,27 @@ interface ObservedDeath {
 
 /** All that follows from the end of a worker. Everything up to the view without it happens in the turn that proves the death. */
 export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
-  const { workers, desired } = cluster;
+  const { workers } = cluster;
   if ('spawnError' in end) {
     restartNode(cluster, end.slot, null, ownReason(`it could not be started: ${end.spawnError}`));
     workers.advance();
     return;
   }
-  const provenAt = performance.now();
   const { worker, status } = end;
+  const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.leaving;
+  const mayHaveDaemon = worker.readyAt === null && (hasFinished || worker.isHopeless);
+  const daemons = mayHaveDaemon ? findDaemons(worker.running.entry, cluster.port.number) : [];
+  if (hasFinished && daemons.length > 0) {
+    void refuseDaemon(cluster, worker, daemons).then(() => isEnding(cluster) || settleEnd(cluster, worker, status));
+    return;
+  }
+  killDaemons(daemons);
+  settleEnd(cluster, worker, status);
+}
+
+function settleEnd(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): void {
+  const { workers, desired } = cluster;
+  const provenAt = performance.now();
   const { slot, incarnation } = worker;
   const observed = describeDeath(cluster, worker, status);
   // The exit status of an inherited process may be unknown.
@@ -58,7 +80,6 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
   worker.deathReport.resolve(null);
   removeSocketsOf(cluster, observed.death);
   workers.detach(worker);
-  refuseDaemon(cluster, worker, status);
   onNodeDown(cluster, slot, worker);
   workers.advance();
   if ((worker.leaving && worker.downMs === 0) || !desired.wants(slot.id)) {
@@ -68,17 +89,28 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
 }
 
 /** A start script that has put its server into the background would do so again, and each of these servers would want the port. */
-function refuseDaemon({ workers, port }: ClusterContext, worker: WorkerProcess, status: ExitStatus): void {
-  const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.leaving;
-  if (worker.readyAt !== null || !(hasFinished || worker.isHopeless)) return;
-  const daemon = killDaemons(worker.running.entry, port.number);
-  if (daemon === undefined || !hasFinished) return;
+async function refuseDaemon(
+  cluster: ClusterContext,
+  worker: WorkerProcess,
+  first: readonly WorkerChild[],
+): Promise<void> {
+  clearTimeout(worker.readyTimer);
+  const until = performance.now() + daemonStartMs;
+  const serverOf = (all: readonly WorkerChild[]) => all.find(({ ports }) => ports.length > 0);
+  let daemons = first;
+  while (daemons.length > 0 && !serverOf(daemons) && !isEnding(cluster) && performance.now() < until) {
+    await sleep(daemonPollMs);
+    daemons = findDaemons(worker.running.entry, cluster.port.number);
+  }
+  killDaemons(daemons);
   worker.isHopeless = true;
   worker.failure ??= 'it has started a daemon and exited, but the server has to stay in the foreground';
+  const server = serverOf(daemons) ?? first.at(-1);
   // The command line may contain secrets, so it goes to the log and not into the status.
-  workers.warnOnce(
-    `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off, or start its server directly: ${formatDirectStart(daemon)}`,
-  );
+  if (server !== undefined)
+    cluster.workers.warnOnce(
+      `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off, or start its server directly: ${formatDirectStart(server)}`,
+    );
 }
 
 function describeDeath(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): ObservedDeath {

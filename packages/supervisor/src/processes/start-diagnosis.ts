@@ -57,15 +57,13 @@ export function findChildren(
   }));
 }
 
-/**
- * Call when a worker that never listened has exited with 0, or was killed as a launcher. Kills the servers that it has left behind, so that
- * none keeps the port, and returns one of them.
- */
-export function killDaemons(worker: Parameters<typeof findChildren>[0], port: number): WorkerChild | undefined {
-  const daemons = findChildren(worker, port).filter((child) => mayBeServer(child) || child.ports.includes(port));
-  // The group has the children that a daemon starts meanwhile.
+/** The servers that a worker which never listened has left behind. */
+export const findDaemons = (worker: Parameters<typeof findChildren>[0], port: number): readonly WorkerChild[] =>
+  findChildren(worker, port).filter((child) => mayBeServer(child) || child.ports.includes(port));
+
+/** Also kills their process groups, which have the children that they start meanwhile. */
+export function killDaemons(daemons: readonly WorkerChild[]): void {
   for (const { pid } of daemons) for (const target of [-pid, pid]) sendSignal(target, 'SIGKILL');
-  return daemons.at(-1);
 }
 
 /** A database or a browser that an app starts is certainly not its server. */
