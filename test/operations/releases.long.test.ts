@@ -160,6 +160,35 @@ describe('release folders', () => {
     expect(await restart()).toBe('one one');
   });
 
+  test('are followed by a deploy without a file, and a restart into a broken one returns to the last', async () => {
+    const site = temporaryFolder();
+    const current = join(site, 'current');
+    const point = (name: string): void => {
+      rmSync(current, { force: true });
+      symlinkSync(join(site, name), current);
+    };
+    for (const name of ['one', 'two', 'three']) writeRelease(join(site, name), name);
+    writeRelease(join(site, 'broken'), 'broken', "throw new Error('no database');");
+    writeFileSync(join(site, 'mood.env'), 'MOOD=calm\n');
+    point('one');
+    const through = (command: readonly string[]) => ['sh', '-c', 'cd "$0" && exec "$@"', current, ...command];
+    const cluster = await startCluster({ app: 'app.mjs', nodes: 2, folder: site, through });
+    point('two');
+    await operate(cluster, 'deploy', '--over', '0s', '--env-file', 'mood.env');
+    expect(await served(cluster)).toBe('two two calm');
+    point('three');
+    await operate(cluster, 'deploy', '--over', '0s');
+    expect(await served(cluster)).toBe('three three calm');
+
+    point('broken');
+    const failed = await runLimpet(['restart', '--run-dir', cluster.runDir], { folder: site });
+    expect([failed.code, failed.stderr]).toEqual([1, expect.stringContaining('no database')]);
+    await cluster.settled();
+    await killAll(cluster);
+    await cluster.settled();
+    expect(await served(cluster)).toBe('three three calm');
+  });
+
   test('are followed by a restart but not by a crash, and a deploy outlasts a stop only with --keep-deploy', async () => {
     const site = temporaryFolder();
     const current = join(site, 'current');

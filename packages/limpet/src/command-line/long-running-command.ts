@@ -8,6 +8,8 @@ import { connect, type Invocation, printResult } from './command.ts';
 const pollMs = 200;
 /** Minimum interval between progress lines. */
 const printMs = 1_000;
+/** A shorter start is not worth a line. */
+const quickStartMs = 1_500;
 
 /** An operator's request, which the command follows until it is complete. */
 export interface LongRunningCommand<Q extends Query> {
@@ -81,7 +83,9 @@ export async function runToCompletion<Q extends Query>(
 
 /** How long the start that has the least time left may still take. Empty if no app is starting. */
 function describeStart({ nodes }: Status): string {
-  const starts = nodes.flatMap(({ id, start }) => (start === undefined ? [] : { id, ...start }));
+  const starts = nodes.flatMap(({ id, start, uptimeMs }) =>
+    start && (uptimeMs ?? 0) >= quickStartMs ? { id, ...start } : [],
+  );
   const [first] = starts.sort((a, b) => a.leftMs - b.leftMs);
   if (first === undefined) return '';
   const left = formatTimeLeft(first.leftMs);

@@ -55,7 +55,7 @@ export function planOverdueStart(options: ReadyOptions, isFirst: boolean): Overd
 
 /** The reason while the worker still runs. */
 export const describeOverdue = ({ why, isFirst, graceMs }: OverdueStart): string =>
-  `${why}. Limpet has sent it SIGTERM, and kills it after ${graceMs / 1_000} s${isFirst ? ', so that a database migration can end first' : ''}`;
+  `${why}. Limpet has sent it SIGTERM, and waits ${graceMs / 1_000} s before it kills it${isFirst ? ', because it may be migrating a database' : ''}`;
 
 /** The reason when the worker has ended. */
 export function describeOverdueEnd({ why, isFirst, graceMs, outcome }: OverdueStart): string {

@@ -1,7 +1,14 @@
 import { nodeIdAt, shiftBuckets } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from './desired-state.ts';
-import { decideRollout, nextVersionSlot, placementRulesOf, type RolloutFacts } from './rollout.ts';
+import {
+  type ChangeoverFacts,
+  decideChangeover,
+  decideRollout,
+  nextVersionSlot,
+  placementRulesOf,
+  type RolloutFacts,
+} from './rollout.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
   kind: 'move',
@@ -19,6 +26,24 @@ const version = (name: string, versionSlot: number): AppVersion => ({
   nodes: freeNodes([], 1),
   share: 0,
   errorsMax: null,
+});
+
+describe('changeover', () => {
+  const facts: ChangeoverFacts = { ...fine, servedMs: null, isSourceReady: true };
+  const decide = (part: number, watchMs: number | null, some: Partial<ChangeoverFacts>): string =>
+    decideChangeover({ ...under(part), kind: 'changeover', watchMs }, true, { ...facts, ...some }).kind;
+
+  test('takes its step when the new worker is ready, and stops the old one when the new one has served long enough', () => {
+    expect([decide(0, 100, { isTargetReady: false }), decide(0, 100, {})]).toEqual(['wait', 'go']);
+    expect([null, 99, 100].map((servedMs) => decide(1, 100, { servedMs }))).toEqual(['wait', 'wait', 'leave']);
+  });
+
+  test('goes back only while the old worker can serve, and never from a rollback', () => {
+    const failing = { failure: 'it crashes', servedMs: 1 };
+    expect([decide(0, 100, failing), decide(1, 100, failing)]).toEqual(['back', 'back']);
+    expect(decide(1, 100, { ...failing, isSourceReady: false })).toBe('leave');
+    expect([decide(0, null, failing), decide(1, null, failing)]).toEqual(['go', 'leave']);
+  });
 });
 
 describe('rollout', () => {
