@@ -92,7 +92,7 @@ test('a command ends when another one takes its node away', async () => {
   const restart = run(cluster, 'restart', 'n2');
   await waitUntil(() => existsSync(join(cluster.folder, 'lock')));
   await operate(cluster, 'scale', '1');
-  expect(await restart).toMatchObject(failure(/another command has (removed|drained) n2/));
+  expect(await restart).toMatchObject(failure('another command has removed n2'));
 
   unmark(cluster, 'lock');
   const deploy = run(cluster, 'deploy', '--over', '1s');

@@ -29,6 +29,16 @@ describe('a drain', () => {
     expect(membership.view?.members['n2']).toBeUndefined();
   });
 
+  test('is forgotten when its node is removed, so that a later node of that name joins', () => {
+    const membership = settledWith([n1, n2]);
+    membership.step(drain(n2), 0);
+    reportAll(membership);
+    membership.step(left(n2), 0);
+    membership.step({ kind: 'want', nodes: [n1] }, 0);
+    membership.step({ kind: 'want', nodes: [n1, n2] }, 0);
+    expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n2']);
+  });
+
   test('is not complete until every other member has taken over its sessions', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);

@@ -108,6 +108,8 @@ export class Membership {
       case 'want':
         assert(event.nodes.length > 0, 'a cluster wants at least one node');
         this.#wanted = event.nodes;
+        // The name of a removed node is given to a later one, which nobody has drained.
+        for (const node of this.#out) if (!event.nodes.includes(node)) this.#out.delete(node);
         return this.#applyWanted(nowMs);
       case 'rules':
         this.#requestPlacementRules(event.rules, nowMs);

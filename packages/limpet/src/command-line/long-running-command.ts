@@ -93,10 +93,11 @@ function describeStart({ nodes }: Status): string {
 }
 
 /** Why the command waits in vain for one of these nodes to serve, or null. */
-export function findFailedNode({ nodes }: Status, ids: readonly string[]): string | null {
+export function findFailedNode({ nodes, versions }: Status, ids: readonly string[]): string | null {
   for (const id of ids) {
     const node = nodes.find((one) => one.id === id);
-    if (node === undefined) return `another command has removed ${id}`;
+    if (node === undefined || !versions.some((one) => one.nodes.includes(id)))
+      return `another command has removed ${id}`;
     if (node.mode === 'drain') return `another command has drained ${id}`;
     if (node.givenUp) return `${id} stays down: ${node.reason}`;
     if (node.failsToStart) return `${id} does not start: ${node.reason}`;
