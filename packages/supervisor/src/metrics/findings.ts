@@ -79,7 +79,7 @@ export class AppSessionsWatch {
 }
 
 const ownMemory =
-  "each node has its own memory, and misses changes to the app's variables at the others. If users must share them, start with --nodes 1";
+  "each node has its own memory: it misses changes to the app's variables at the others. If users must share them, start with --nodes 1";
 /** Lines that are remembered as warned of. Some have the name of a file. */
 const warnedMax = 200;
 
