@@ -41,7 +41,7 @@ const isolated = readdirSync(join(import.meta.dirname, 'packages'))
 /** The tests of these folders need more than CI has, such as a browser or the npm registry. Each is a part of `npm run test:all`. */
 const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 'service'];
 
-/** A test file belongs to the first project that includes it. docs/contributing.md says which command runs which project. */
+/** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
   ...ownParts.map((name) => ({ name, include: [`test/${name}/*.test.ts`], isUnit: false, isShared: false })),
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },

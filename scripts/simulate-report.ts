@@ -173,8 +173,8 @@ ${table(largeTable)}
 ${table(costTable)}
 
 _Home_ is asked for every request, _again_ when the same session had one shortly before (from 16 nodes on the answer is remembered), _home and buddy_ when sessions are counted, _new id_ when a session begins: ids are drawn until one has its home at the node that draws. The _snapshot_ is all that a balancer
-routes by, in its memory, with 256 KB for what it remembers; _exceptions_ are users who were put on a node or a version ([why they are there](../../docs/design.md)).
+routes by, in its memory, with 256 KB for what it remembers; _exceptions_ are users who were put on a node or a version ([why they are there](../../contributing/design.md)).
 
-A table of all sessions would take ${whole(result.tableEntryBytes)} bytes for each of them, in every balancer: ${whole(result.tableEntryBytes)} MB for a million. [Why there is none](../../docs/design.md).
+A table of all sessions would take ${whole(result.tableEntryBytes)} bytes for each of them, in every balancer: ${whole(result.tableEntryBytes)} MB for a million. [Why there is none](../../contributing/design.md).
 `;
 }

@@ -1,6 +1,6 @@
-// Writes docs/configuration.md and the schema of the configuration file from the one table of options in packages/config;
-// test/house/configuration-page.test.ts compares.
-import { writeFileSync } from 'node:fs';
+// Writes docs/configuration.md, the end of docs/backends.md and the schema of the configuration file from the one table of options in
+// packages/config; test/house/configuration-page.test.ts compares.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimitOptions } from '../packages/config/dist/options/client-limit-options.js';
 import {
@@ -20,6 +20,7 @@ import { ownFields } from '../packages/config/dist/upstreams/pools-reader.js';
 import { stickinessKinds } from '../packages/config/dist/upstreams/stickiness-kinds.js';
 import { upstreamShape } from '../packages/config/dist/upstreams/upstream-options.js';
 import { versionsShape } from '../packages/config/dist/upstreams/version-options.js';
+import { cell, code } from './markdown-text.mjs';
 
 /** The names of a table's options, without those that the page shows first. */
 const restOf = (part) => Object.keys(part).filter((name) => !commonOptions.includes(name));
@@ -32,7 +33,7 @@ const groups = {
   deploy: ['drainTime', 'stopTimeout', 'killTimeout', 'keepOld', 'keepDeploy', 'versionHeader', 'versionCookie'],
   failures: ['deadline', 'replayable', 'keyLife', 'hangKill', 'maxMemory', 'orphanTimeout', 'errorPages'],
   sessions: ['idle', 'absolute', 'adoptSessions', 'cookie', 'hostCookie', 'sessionHeader', 'secretFile'],
-  storage: [...restOf(sessionLogOptions), 'copies', 'storeTrouble', 'connectRedis', 'allMachines'],
+  storage: [...restOf(sessionLogOptions), 'storeTrouble', 'connectRedis', 'allMachines'],
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol'],
   load: ['balancers', 'rebalance', 'lane'],
@@ -42,6 +43,7 @@ const groups = {
   upstreams: restOf(poolOptions),
   pools: ['pools'],
   presets: ['preset'],
+  older: ['copies'],
 };
 
 for (const name of optionNames) {
@@ -49,49 +51,82 @@ for (const name of optionNames) {
   if (times !== 1) throw new Error(`the option ${name} is in ${times} of the page's groups: put it in exactly one`);
 }
 
-const code = (text) => `\`${text}\``;
-
-/** Escapes Markdown syntax in a table cell, except inside code spans. */
-const cell = (text) =>
-  text
-    .replaceAll(/(`[^`]+`)|([\\`*_<])/g, (_, span, sign) => span ?? `\\${sign}`)
-    .replaceAll('|', '\\|')
-    .replaceAll('\n', ' ');
+/** For an option that a guide describes, the page has only the first sentence of the help, and this link. */
+const guides = {
+  watch: '[Development](running.md#restart-when-a-file-changes)',
+  config: '[The file](#the-file)',
+  store: '[Stores](stores.md)',
+  upstream: '[Other servers](backends.md)',
+  readyPath: '[When a worker is ready](compatibility.md#when-a-worker-is-ready)',
+  startTogether: '[Database migrations](compatibility.md#database-migrations)',
+  killTimeout: '[How the app ends](running.md#how-the-app-ends)',
+  keepOld: '[Keep open tabs working](deploys.md#keep-open-tabs-working)',
+  keepDeploy: '[After a stop or a reboot](deploys.md#after-a-stop-or-a-reboot)',
+  replayable: '[Replayable routes](guarantees.md#replayable-routes)',
+  hangKill: '[A node is suspect](troubleshooting.md#a-node-is-suspect)',
+  maxMemory: '[Memory grows](troubleshooting.md#memory-grows)',
+  errorPages: '[Error pages](http.md#error-pages)',
+  sessionLog: '[Where the session log is](guarantees.md#where-the-session-log-is)',
+  storeTrouble: '[When Redis fails](stores.md#when-redis-fails)',
+  connectRedis: '[From connect-redis](migration.md#from-connect-redis)',
+  allMachines: '[Messages and jobs](stores.md#messages-and-jobs)',
+  proxyProtocol: '[Behind a proxy](http.md#behind-a-proxy)',
+  healthPath: '[Health checks](monitoring.md#health-checks)',
+  rebalance: '[One node is busier than the others](troubleshooting.md#one-node-is-busier-than-the-others)',
+  lane: '[Two lanes](http.md#two-lanes)',
+  log: '[Logs](monitoring.md#logs)',
+  writeStall: '[Slow readers](http.md#limits)',
+  stickiness: '[Stickiness](#stickiness)',
+  versions: '[Versions](#versions)',
+  upstreamPath: '[Pools, paths and headers](#pools-paths-and-headers)',
+  pools: '[Pools, paths and headers](#pools-paths-and-headers)',
+};
 
 /** The page explains times, sizes and names once, so their examples are left out. */
 const allowedOf = (reader) =>
   reader.allowed
     .replace(/, such as (?:500ms|512), [^,]+,? (?:30m )?or (?:12h|10m)/, '')
     .replace(/ \(letters, digits and \S+\)/, '')
+    .replace(/^a name of letters, digits and \S+$/, 'a name')
     .replace('a whole number from ', '');
 
 /** One table row for each key; `names` formats the first column. */
 function table(fields, names) {
-  const rows = Object.entries(fields).map(([name, { reader, byDefault, isRequired, means, effect }]) => {
+  const rows = Object.entries(fields).map(([name, { reader, byDefault, isRequired, means, effect, guide }]) => {
     const unset = isRequired ? 'required' : '';
     const given = byDefault ? code(byDefault) : unset;
-    return `| ${names(name)} | ${given} | ${cell(allowedOf(reader))} | ${cell(`${means} ${effect}`)} |`;
+    const text = guide ? `${cell(means.split(/(?<=\.) (?=[A-Z])/)[0])} See ${guide}.` : cell(`${means} ${effect}`);
+    return `| ${names(name)} | ${given} | ${cell(allowedOf(reader))} | ${text} |`;
   });
   return `| name | default | allowed | what it does |\n|---|---|---|---|\n${rows.join('\n')}`;
 }
 
-const flagNames = (name) => namesOf(name).map(flagOf).map(code).join('<br>');
+const flagName = (name) => code(flagOf(namesOf(name)[0]));
 const oneName = (name) => code(name);
 
-const optionTable = (names) => table(Object.fromEntries(names.map((name) => [name, options[name]])), flagNames);
+const optionTable = (names) =>
+  table(Object.fromEntries(names.map((name) => [name, { ...options[name], guide: guides[name] }])), flagName);
+
+const secondNameRows = () =>
+  optionNames
+    .filter((name) => namesOf(name).length > 1)
+    .map((name) => `| ${code(flagOf(name))} | ${flagName(name)} |`)
+    .join('\n');
 
 const presetTable = () => {
   const rows = Object.entries(presetValues).map(([preset, values]) => {
-    const settings = Object.entries(values).map(([name, value]) => code(`${name}: ${value}`));
+    const settings = Object.entries(values).map(([name, value]) => code(`${namesOf(name)[0]}: ${value}`));
     return `| ${code(preset)} | ${settings.join('<br>')} |`;
   });
   return `| preset | is the same as |\n|---|---|\n${rows.join('\n')}`;
 };
 
-const stickinessTables = () =>
-  Object.entries(stickinessKinds)
-    .map(([kind, { means, shape }]) => `#### ${code(kind)}\n\n${means}\n\n${table(shape.fields, oneName)}`)
-    .join('\n\n');
+function stickinessTable() {
+  const fields = Object.entries(stickinessKinds).flatMap(([kind, { shape }]) =>
+    Object.entries(shape.fields).map(([name, field]) => [`${kind};${name}`, field]),
+  );
+  return table(Object.fromEntries(fields), oneName);
+}
 
 export const configurationPage = () => `# Options
 
@@ -109,9 +144,7 @@ The other options are grouped by task:
 - Your app: [start it](#start-the-app), [develop it](#develop), [restart and deploy it](#restart-deploy-and-stop), [handle failures](#handle-failures)
 - Sessions: [their lifetime and cookie](#set-the-lifetime-and-the-cookie-of-sessions), [where they are stored](#store-sessions), [their limits](#session-limits)
 - Traffic: [HTTPS](#serve-https), [a proxy in front](#run-behind-a-proxy), [more load](#serve-more-load), [monitoring](#monitor-the-cluster), [limits on clients](#client-limits)
-- Servers that Limpet does not start: [upstreams](#upstreams), [pools](#pools)
-
-Where a table shows two names for an option, both work. Messages and \`limpet check\` use the first name, and \`limpet check --json\` uses the second.
+- Servers that Limpet does not start: [the options of upstreams and pools](backends.md#options)
 
 ## The file
 
@@ -138,7 +171,7 @@ After you have changed the file, \`limpet reload\` [applies it to the running cl
 
 ### Check your settings
 
-\`limpet check\` shows the settings of the next start, and not those of a running cluster. It starts nothing. It prints the settings that you have made, says where each comes from, and counts the options that have their default. \`limpet check --all\` prints those too.
+[\`limpet check\`](commands.md#limpet-check) prints the settings of the next start, and says where each comes from.
 If \`limpet start\` would refuse your settings, \`limpet check\` lists the problems:
 
 \`\`\`text
@@ -163,7 +196,7 @@ A value that has several keys also fits on one line. For example, \`/health;ever
 
 ${optionTable(groups.presets)}
 
-If you give several presets, a later one overrides an earlier one. A [pool](#pools) can have its own preset, such as \`tomcat\`.
+If you give several presets, a later one overrides an earlier one. A [pool](backends.md#pools-paths-and-headers) can have its own preset, such as \`tomcat\`.
 
 ${presetTable()}
 
@@ -172,8 +205,6 @@ ${presetTable()}
 ${optionTable(groups.app)}
 
 ## Develop
-
-You find \`--watch\` among [the ten main options](#the-first-ten), at the top of this page.
 
 ${optionTable(groups.develop)}
 
@@ -191,8 +222,6 @@ ${optionTable(groups.sessions)}
 
 ## Store sessions
 
-These options go with \`--store\`, which is one of [the ten main options](#the-first-ten).
-
 ${optionTable(groups.storage)}
 
 ## Session limits
@@ -207,7 +236,7 @@ ${optionTable(groups.https)}
 
 ## Run behind a proxy
 
-First give the proxy's address to \`--trust-proxy\`, which is one of [the ten main options](#the-first-ten).
+First give the proxy's address to \`--trust-proxy\`.
 
 ${optionTable(groups.proxy)}
 
@@ -225,88 +254,65 @@ ${optionTable(groups.monitor)}
 
 ${optionTable(groups.clientLimits)}
 
-## Upstreams
+## Older names and constant values
 
-An upstream is [a server that Limpet does not start](backends.md). You name your upstreams with \`--upstream\`, or in the file:
+Limpet keeps these so that existing settings and programs go on working. You need none of them for a new setup.
 
-\`\`\`yaml
-preset: tomcat
-healthCheck: /health
-upstream:
-  n1: http://10.0.0.5:8080
-  n2: http://10.0.0.6:8080
-\`\`\`
+| older name | is the same as |
+|---|---|
+${secondNameRows()}
 
-The following options apply to those upstreams. They are also the defaults of every [pool](#pools).
+The older names also work as variables and as keys, and \`limpet check --json\` uses them.
 
-${optionTable(groups.upstreams)}
+${optionTable(groups.older)}
 
-## Pools
+| where | value that never changes |
+|---|---|
+| the metrics | \`limpet_unprotected_sessions\` is 0, and so is \`limpet_sessions_bytes\` for the role \`buddy\` |
+| the JSON of commands and of the admin API | \`unprotected\` is 0, \`next\` and \`movesTo\` are null, and \`moving.phase\` is \`handing over\` |
 
-${optionTable(groups.pools)}
+\`npm run docs\` writes this page from Limpet's table of options.
+`;
 
-\`\`\`yaml
-healthCheck: /health;every=5s
-pools:
-  shop:
-    hosts: [shop.example.org]
-    preset: tomcat
-    upstream:
-      n1: http://10.0.0.5:8080
-      n2: { url: http://10.0.0.6:8080, weight: 2, requests: 200 }
-  blog:
-    paths: [/blog]
-    preset: php
-    upstream:
-      php: https://blog.internal
-    healthCheck:
-      path: /blog/status
-      body: ok
-\`\`\`
+const upstreamsHeading = '\n## Options\n';
 
-A pool has a name. Its keys are \`upstream\`, the [options for upstreams](#upstreams), and these:
+/** `page` with new tables from the heading "Options" on. */
+export const backendsPage = (page) => `${page.split(upstreamsHeading)[0]}${upstreamsHeading}
+You give these like [all other options](configuration.md). They apply to the upstreams of \`--upstream\`, and are the defaults of every pool.
+
+${optionTable([...groups.upstreams, ...groups.pools])}
+
+### Keys of a pool
+
+A pool takes \`upstream\`, the options above, and these keys:
 
 ${table(ownFields, oneName)}
 
-Limpet sends a request to the pool whose host matches most exactly. If several pools match equally, it takes the one with the longest matching path. Upstreams that you give outside of \`pools\` serve the requests that match no pool.
+### Keys of an upstream
 
-Limpet ignores top-level keys that begin with \`x-\`. In YAML, such a key can hold settings that several pools share:
-
-\`\`\`yaml
-x-tomcat: &tomcat
-  preset: tomcat
-  healthCheck: /health
-pools:
-  shop: { <<: *tomcat, paths: [/shop], upstream: { n1: http://10.0.0.5:8080 } }
-  blog: { <<: *tomcat, paths: [/blog], upstream: { n1: http://10.0.0.6:8080 } }
-\`\`\`
-
-### An upstream
-
-An upstream has a name, and either a URL or an object with the following keys. You use the name in commands, and \`limpet status\` shows it. With Tomcat, choose the name that its session cookie ends with.
+An upstream is either a URL, or an object with these keys:
 
 ${table(upstreamShape.fields, oneName)}
 
-### Stickiness
+### Keys of a stickiness method
 
-Give one method, or several in order of preference, as \`route,insert\` or as a list in the file. Write a method as its name, or as an object that has the name under \`kind\` and any of the keys below.
-With \`none\`, Limpet picks two upstreams for each request and takes the less busy one.
+Write a key after its method, as in \`learn;cookie=SESSION;idle=2h\`. In the file, a method may also be an object that has the method's name under \`kind\`.
 
-${stickinessTables()}
+${stickinessTable()}
 
-### Versions
+### Keys of versions
 
-Give shares such as \`v2=5\`, or an object with the following keys. [Versions of a pool](backends.md#versions) explains what they do.
+Give shares such as \`v2=5\`, or an object with these keys:
 
 ${table(versionsShape.fields, oneName)}
 
-### A health check
+### Keys of a health check
 
-Give \`off\`, a path, or an object with the following keys.
+Give \`off\`, a path, or an object with these keys:
 
 ${table(healthCheckShape.fields, oneName)}
 
-\`npm run docs\` writes this page from Limpet's table of options.
+\`npm run docs\` writes these tables from Limpet's table of options.
 `;
 
 export const schemaFile = () => `${JSON.stringify(configSchema, null, 2)}\n`;
@@ -314,5 +320,6 @@ export const schemaFile = () => `${JSON.stringify(configSchema, null, 2)}\n`;
 const fileOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(fileOf('docs/configuration.md'), configurationPage());
+  writeFileSync(fileOf('docs/backends.md'), backendsPage(readFileSync(fileOf('docs/backends.md'), 'utf8')));
   writeFileSync(fileOf('packages/limpet/config.schema.json'), schemaFile());
 }

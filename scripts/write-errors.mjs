@@ -2,43 +2,98 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { errorTable, warningTable } from '@limpet/core';
+import { code } from './markdown-text.mjs';
 
-const sections = {
-  operator: ['For the operator', 'The cause is in the command line, the configuration or the machine.'],
-  app: ["For the app's developer", "The cause is in the app's code."],
-  client: ['For the client', 'The cause is in the request.'],
-  cluster: ['States of the cluster', 'These errors usually go away by themselves.'],
-};
+/** The errors whose message cannot name the remedy, mostly because the site's visitors read it. */
+const remedies = [
+  [
+    ['LIMPET_ALL_NODES_FAILED'],
+    "The app has failed at every start. See [The app does not start](troubleshooting.md#the-app-does-not-start).",
+  ],
+  [
+    ['LIMPET_NO_NODE', 'LIMPET_NOT_EXECUTED', 'LIMPET_NOT_ANSWERED'],
+    'No node or upstream has served the request in time. `limpet status` shows which are down, and why. The client can send the request again.',
+  ],
+  [
+    ['LIMPET_UNKNOWN', 'LIMPET_EXECUTED', 'LIMPET_REPEATED'],
+    'The worker has died or closed the connection during the request. [An `Idempotency-Key`](guarantees.md#idempotency-key) or [a replayable route](guarantees.md#replayable-routes) lets Limpet retry more of such requests.',
+  ],
+  [
+    ['LIMPET_HANDED_OVER'],
+    'A slow request was still running when its session moved, as in [a restart or a deploy](guarantees.md#a-restart-or-a-deploy).',
+  ],
+  [
+    ['LIMPET_REFUSED'],
+    'Similar requests have crashed workers. See [A node dies again and again](troubleshooting.md#a-node-dies-again-and-again).',
+  ],
+  [
+    ['LIMPET_NO_ANSWER'],
+    'The response has not begun within `--response-timeout`, or for an upstream within `--upstream-timeout`.',
+  ],
+  [['LIMPET_UNKNOWN_ANSWER'], "The app has sent [an invalid response](http.md#responses). Limpet's output has the reason."],
+  [
+    ['LIMPET_OVERLOADED'],
+    'Requests arrive [faster than the app serves them](http.md#crowds-and-overload), or have reached [a fixed limit](http.md#limits) of the balancer.',
+  ],
+  [
+    ['LIMPET_NODE_FULL', 'LIMPET_NOT_KEPT'],
+    'There are too many sessions, or one is too large. Raise [the limit](sessions.md#limits) that the output names.',
+  ],
+  [
+    ['LIMPET_BODY_TOO_LARGE', 'LIMPET_HEADERS_TOO_LARGE', 'LIMPET_TARGET_TOO_LONG', 'LIMPET_REQUEST_TIMEOUT'],
+    'The request has exceeded [a limit on clients](configuration.md#client-limits). `limpet status` names the option.',
+  ],
+  [
+    ['LIMPET_OVERTAKEN'],
+    'Two nodes have changed the same attribute in [an external store](stores.md#redis-and-valkey). A sticky load balancer in front makes that rare.',
+  ],
+  [
+    ['LIMPET_SESSION_SCHEMA'],
+    'The session has a schema number that this version of the app [does not read](deploys.md#sessions-of-two-versions).',
+  ],
+  [['LIMPET_NO_POOL'], "No [pool](backends.md#pools-paths-and-headers) matches the request's host and path."],
+];
 
-function formatRow([code, { retryable, status, text }]) {
-  const cell = text.replaceAll('|', '\\|').replaceAll('\n', ' ');
-  return `| \`${code}\` | ${[status, retryable && 'retry'].filter(Boolean).join(', ')} | ${cell} |`;
+/** One row for each status, and for whether a retry can help. */
+function formatCodeRows(table) {
+  const rows = new Map();
+  for (const [name, { status, retryable }] of Object.entries(table).sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const head = `${status ?? 'none'} | ${retryable ? 'yes' : 'no'}`;
+    rows.set(head, [...(rows.get(head) ?? []), code(name)]);
+  }
+  return [...rows.keys()].sort().map((head) => `| ${head} | ${rows.get(head).join(', ')} |`);
 }
 
-export function errorsPage(table) {
-  const errors = Object.entries(table).sort(([a], [b]) => (a < b ? -1 : 1));
-  const faults = new Set([...Object.keys(sections), ...errors.map(([, { fault }]) => fault)]);
-  const tables = [...faults].map((fault) => {
-    const [title, about] = sections[fault];
-    const rows = errors.filter(([, error]) => error.fault === fault).map(formatRow);
-    return `## ${title}\n\n${about}\n\n| code | status | text |\n|---|---|---|\n${rows.join('\n')}\n`;
-  });
-  const warnings = Object.entries(warningTable).map(([code, cause]) => `| \`${code}\` | ${cause} |`);
-  return `# Errors
+export const errorsPage = (table) => `# Errors
 
-Every error has a stable code. The status is that of the HTTP response, if there is one; _retry_ means that trying again can help.
-Words in braces are filled in. \`npm run docs\` writes this page from the code.
+Every error has a stable code, such as \`LIMPET_PORT_IN_USE\`, and most messages say what to do. A program finds the code in \`error.code\` of a \`LimpetError\`, in the output of a command with \`--json\`, and in the JSON body of an error response.
 
-${tables.join('\n')}
+## Errors whose message names no remedy
+
+Your site's visitors can read most of these messages, so the messages name no nodes, files or options.
+
+| code | cause and remedy |
+|---|---|
+${remedies.map(([names, text]) => `| ${names.map(code).join(', ')} | ${text} |`).join('\n')}
+
 ## Warnings
 
 These warnings appear in a worker's output and in \`process.on('warning')\`.
 
 | code | cause |
 |---|---|
-${warnings.join('\n')}
+${Object.entries(warningTable)
+  .map(([name, cause]) => `| ${code(name)} | ${cause} |`)
+  .join('\n')}
+
+## All codes
+
+| HTTP status | trying again can help | codes |
+|---|---|---|
+${formatCodeRows(table).join('\n')}
+
+\`npm run docs\` writes this page from the code.
 `;
-}
 
 const file = fileURLToPath(new URL('../docs/errors.md', import.meta.url));
 if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(file, errorsPage(errorTable));

@@ -8,10 +8,11 @@ import { readConfigFile } from '../../packages/config/src/options/config-file.ts
 import { configKeys, configSchema, options } from '../../packages/config/src/options/options.ts';
 import { resolveOptions } from '../../packages/config/src/options/resolve-options.ts';
 // @ts-expect-error: a script without types
-import { configurationPage, schemaFile } from '../../scripts/write-configuration.mjs';
+import { backendsPage, configurationPage, schemaFile } from '../../scripts/write-configuration.mjs';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const page = read('docs/configuration.md');
+const backends = read('docs/backends.md');
 // One key may be written as text or as a number.
 const fits = new Ajv({ allowUnionTypes: true, strictTypes: false }).compile(configSchema);
 
@@ -20,13 +21,14 @@ const problemsOf = (values: Record<string, unknown>): readonly string[] =>
     .problems;
 
 describe('the page of options', () => {
-  test('equals what `npm run docs` writes, and so does the schema', () => {
+  test('equals what `npm run docs` writes, and so do the options of upstreams and the schema', () => {
     expect(page).toBe(configurationPage());
+    expect(backends).toBe(backendsPage(backends));
     expect(read('packages/limpet/config.schema.json')).toBe(schemaFile());
   });
 
   test('has only examples that the commands and the schema accept', () => {
-    const examples = [...page.matchAll(/^```(?:yaml|json)\n(.*?)^```$/gms)].map(([, text = '']) =>
+    const examples = [...`${page}${backends}`.matchAll(/^```(?:yaml|json)\n(.*?)^```$/gms)].map(([, text = '']) =>
       parse(text, { merge: true }),
     );
     expect(examples.length).toBeGreaterThan(3);

@@ -11,6 +11,11 @@ describe('the table of errors', () => {
     expect(page).toBe(errorsPage(errorTable));
   });
 
+  test('has exactly the codes that the page names', () => {
+    const named = new Set(errorsPage(errorTable).match(/LIMPET_\w+/g));
+    expect([...named].sort()).toEqual(Object.keys({ ...errorTable, ...warningTable }).sort());
+  });
+
   test('has no unused code', () => {
     const sources = listSources().filter((file) => !/packages\/core\/src\/errors\/(?:errors|warnings)\.ts$/.test(file));
     const text = sources.map((file) => readFileSync(file, 'utf8')).join('\n');

@@ -26,6 +26,19 @@ function problemOf(page: string, link: string): string | null {
   return anchor === undefined || pages.get(target)?.anchors.has(anchor) ? null : `${page}: ${link}: no such heading`;
 }
 
+/** Pages that only lead on to another one. They exist because released messages and files name them. */
+const forwardingPages = ['admin-api', 'metrics', 'operations', 'scaling', 'several-processes'].map(
+  (name) => `docs/${name}.md`,
+);
+
+/** What released messages, and released files that users have copied, name. Never remove an entry. */
+const releasedLinks = [
+  ...forwardingPages,
+  ...['compatibility', 'errors', 'load-tests', 'migration', 'monitoring', 'production', 'sessions', 'stores'].map(
+    (name) => `docs/${name}.md`,
+  ),
+];
+
 describe('the links of the pages', () => {
   test('lead to files and headings that exist', () => {
     const all = [...pages].flatMap(([page, { links }]) => links.map((link) => [page, link] as const));
@@ -45,7 +58,12 @@ describe('the links of the pages', () => {
 
   test('lead from the README to every page of the manual', () => {
     const listed = new Set(pages.get('README.md')?.links.map((link) => targetOf('README.md', link)));
-    expect([...pages.keys()].filter((page) => page.startsWith('docs/') && !listed.has(page))).toEqual([]);
+    const unlisted = [...pages.keys()].filter((page) => page.startsWith('docs/') && !listed.has(page));
+    expect(unlisted.sort()).toEqual(forwardingPages);
+  });
+
+  test('include every page that a released message names', () => {
+    expect(releasedLinks.flatMap((link) => problemOf('README.md', link) ?? [])).toEqual([]);
   });
 });
 
@@ -63,6 +81,7 @@ describe('the package', () => {
     expect(linked).toContain('docs/limpet.service');
     expect(named).toContain('docs/monitoring.md');
     const isPacked = (target: string): boolean => packed.some((path) => `${path}/`.startsWith(`${target}/`));
-    expect([...new Set([...linked, ...named])].filter((target) => !isPacked(target))).toEqual([]);
+    expect([...new Set([...linked, ...named, ...releasedLinks])].filter((target) => !isPacked(target))).toEqual([]);
+    expect(isPacked('contributing')).toBe(false);
   });
 });

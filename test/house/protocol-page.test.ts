@@ -5,10 +5,10 @@ import { repositoryRoot } from './tree.ts';
 
 const read = (path: string): string => readFileSync(new URL(path, `file://${repositoryRoot}`), 'utf8');
 
-describe('the manual', () => {
+describe('the page on rules and packages', () => {
   // The simulator may have further rules, which a first reader does not need.
   test('states no rule that the simulator does not break with a mutant', () => {
-    const stated = [...read('docs/architecture.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) =>
+    const stated = [...read('contributing/rules.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) =>
       name.toLowerCase(),
     );
     expect(stated).not.toEqual([]);

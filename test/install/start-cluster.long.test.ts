@@ -6,7 +6,7 @@ import { temporaryFolder } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
-const page = readFileSync(join(root, 'docs/commands.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/exports.md'), 'utf8');
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 
 /** A folder with the README's app and a program beside it, as somebody has it who has installed limpet. */
@@ -23,7 +23,7 @@ function projectWith(program: string): string {
 
 const run = (folder: string) => runCommand('node', ['program.mjs'], { folder, timeoutMs: 200_000 });
 
-test('startCluster: the example of docs/commands.md: every node is killed, the session goes on, the program ends by itself', async () => {
+test('startCluster: the example of docs/exports.md: every node is killed, the session goes on, the program ends by itself', async () => {
   const example = /^```js\n(import \{ startCluster \}.*?)^```$/ms.exec(page)?.[1] ?? '';
   const { code, stdout, stderr } = await run(projectWith(example));
   expect([code, stderr]).toEqual([0, '']);

@@ -33,7 +33,7 @@ export function writeReport(path: string, options: Options, tally: SeedTotals, s
   const counts = Object.entries(tally.counts).sort(([a], [b]) => (a < b ? -1 : 1));
   const text = `# Simulation: ${tally.seeds} seeds
 
-The [simulator](README.md) runs the code of [the protocol](../../docs/architecture.md) as a whole cluster with random faults. This page is the \`--report\` of:
+The [simulator](README.md) runs the code of [the protocol](../../contributing/rules.md) as a whole cluster with random faults. This page is the \`--report\` of:
 
 \`npm run sim -- --seed ${seed} --seeds ${seeds} --ticks ${ticks} --jobs ${jobs}\`
 

@@ -41,7 +41,7 @@ async function signInAt(url: string, node: string): Promise<Client> {
 }
 
 test("the README's quick start shows a buddy that serves, and a load that loses nothing", async () => {
-  const [start = '', kill = '', load = '', ...others] = commandsOf('README.md', 'Quick start');
+  const [start = '', kill = '', dashboard = '', load = '', ...others] = commandsOf('README.md', 'Quick start');
   expect([start, others]).toEqual(['npm ci && npm start', ['npm test']]);
   const folder = temporaryFolder();
   const env = { ...freePorts, LIMPET_RUN_DIR: join(folder, '.limpet') };
@@ -66,6 +66,8 @@ test("the README's quick start shows a buddy that serves, and a load that loses 
   expect((await user.get('/overview')).body).toMatch(
     new RegExp(`n2 died .* ago\\. Its buddy ${buddy} serves you now\\. Your session is whole: .* all 2 pages`),
   );
+
+  expect((await run(dashboard)).stdout).toContain(`${cluster.adminUrl}/#token=`);
 
   const loaded = await run(load);
   expect(loaded).toMatchObject({

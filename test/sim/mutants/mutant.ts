@@ -1,4 +1,4 @@
-/** The rules of docs/architecture.md. */
+/** The rules of contributing/rules.md. */
 export const rules = [
   'one writer',
   'log before response',

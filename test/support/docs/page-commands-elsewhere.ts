@@ -34,6 +34,7 @@ const serverSteps = [
 const firstSteps = [
   'npm ci && npm start',
   'npm run kill -- n2 --for 20s',
+  'npm run dashboard',
   'npm run load -- --kill n3',
   'curl -b cookies -c cookies http://127.0.0.1:8080/',
   'npx limpet kill n2 --for 20s',

@@ -10,7 +10,7 @@ export interface CommandBlock {
   readonly commands: readonly string[];
 }
 
-const pages = readTree(repositoryRoot).filter(({ path }) => /^(?:README|docs\/.*)\.md$/.test(path));
+const pages = readTree(repositoryRoot).filter(({ path }) => /^(?:README|(?:docs|contributing)\/.*)\.md$/.test(path));
 
 const withoutComment = (line: string): string => line.replace(/(?:^|\s+)#\s.*$/, '').trim();
 

@@ -51,7 +51,7 @@ export interface NodeContext extends MoveContext {
 const nowhere: readonly Member[] = [];
 const noAddresses: readonly string[] = [];
 
-/** Chooses among the app's nodes for one request, and decides on retries (docs/design.md). */
+/** Chooses among the app's nodes for one request, and decides on retries (contributing/design.md). */
 export class NodeRouter implements Router {
   chosen = '';
   readonly #context: NodeContext;

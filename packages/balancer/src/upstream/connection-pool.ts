@@ -455,7 +455,7 @@ class UpstreamConnection implements ResponseSink {
     writer.send(messageBuffer);
   }
 
-  /** Linux resets a Unix socket only if its peer has closed with unread bytes (docs/design.md). After EPIPE no byte was written. */
+  /** Linux resets a Unix socket only if its peer has closed with unread bytes (contributing/design.md). After EPIPE no byte was written. */
   #onError(error: NodeJS.ErrnoException): void {
     const isReset = error.code === 'ECONNRESET';
     if (isReset && this.#endpoint.isExternal) this.#end(error);

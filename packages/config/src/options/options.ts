@@ -119,9 +119,8 @@ const table = {
     byDefault: '2',
     takes: 'stop',
     means:
-      "Number of nodes that are assigned to each session with --store buddy: one primary, and the rest as buddies. Despite the option's name, a buddy has no copy: it reads the session from the session log when the primary dies.",
-    effect:
-      'With 1, a session has no buddy and ends when its node dies. With 2 or 3, sessions survive any number of crashes, and 3 costs no more than 2.',
+      'Number of nodes that are assigned to each session with --store buddy: one primary, and the rest as buddies, which read the session from the session log when the primary dies.',
+    effect: 'With 1, a session ends when its node dies. With 2 or 3, sessions survive any number of crashes.',
   },
   cookie: {
     field: 'cookieName' as const,
@@ -399,7 +398,7 @@ const table = {
     byDefault: null,
     takes: null,
     means: 'Configuration file: YAML, JSON or .mjs.',
-    effect: 'By default Limpet reads limpet.config.yaml, .json or .mjs in the working directory, if there is one.',
+    effect: 'By default Limpet reads limpet.config.yaml, .yml, .json, .jsonc or .mjs in the working directory, if there is one.',
   },
   runDir: {
     reader: path('<folder>'),

@@ -77,7 +77,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         'After a change of name, all users count as new.',
       ),
       life: {
-        reader: durationOrNever(1000, year, 'as long as they run'),
+        reader: durationOrNever(1000, year, 'a cookie that ends with the browser'),
         byDefault: '0',
         means: 'How long browsers keep the cookie; with 0, until they are closed.',
         effect: 'Users return to the same upstream within this time.',

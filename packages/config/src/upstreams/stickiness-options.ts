@@ -17,7 +17,7 @@ import { type StickinessKind, stickinessKinds } from './stickiness-kinds.ts';
 const methodsMax = 8;
 const kinds: Readonly<Record<string, StickinessKind>> = stickinessKinds;
 const names = Object.keys(kinds);
-const allowed = `none, or one or more of ${names.join(', ')}, the first that knows an upstream decides: route,insert or "learn;cookie=PHPSESSID"`;
+const allowed = `none, or one or more of ${names.join(', ')}, such as route,insert or "learn;cookie=PHPSESSID"`;
 
 /** Reads the methods in order of preference. Each is an object with a `kind`, or a one-line string. */
 function readMethods(written: unknown, folder: string): FieldsResult<readonly Stickiness[]> {

@@ -82,7 +82,7 @@ export interface Weights {
 
 /**
  * The inputs of placement besides the hash. They are part of the view, so a change hands sessions over just as a change of the ring does.
- * See docs/design.md.
+ * See contributing/design.md.
  */
 export interface PlacementRules {
   /** The default version slot for new sessions, and the fallback for sessions whose version slot has no members. */

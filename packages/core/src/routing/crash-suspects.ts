@@ -95,7 +95,7 @@ interface CrashRefusal {
 }
 
 /**
- * Remembers requests that may have crashed a worker (query of death; see docs/design.md). Of the requests that ran in a crash, the
+ * Remembers requests that may have crashed a worker (query of death; see contributing/design.md). Of the requests that ran in a crash, the
  * likeliest are suspects. The next response to such a request clears it, because a request that crashes workers never gets one. Balancers do not share
  * this state, so each of them may let a crashing route through again.
  */

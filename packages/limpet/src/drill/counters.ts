@@ -44,7 +44,7 @@ export class DrillCounters {
   requests = 0;
   /** GETs that failed despite the retries that a browser would make. */
   failedIdempotent = 0;
-  /** GETs that were hit by two deaths and got 502 `unknown`, because the balancer does not risk a third node (docs/design.md). */
+  /** GETs that were hit by two deaths and got 502 `unknown`, because the balancer does not risk a third node (contributing/design.md). */
   metTwoDeaths = 0;
   /** GETs that were retried after a 503 with `Retry-After`. */
   cameBack = 0;

@@ -52,7 +52,7 @@ const shortenGapShare = 1 / 4;
 
 /**
  * The log of this process, and an index of all logs of the cluster. Writes are synchronous: a record that `write` has accepted outlives the
- * process. See docs/design.md.
+ * process. See contributing/design.md.
  */
 export class SessionLog {
   readonly #bounds: RequestLogBounds;

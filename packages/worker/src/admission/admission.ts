@@ -30,7 +30,7 @@ import { processPace } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { InternalHead } from '../http/internal-head.ts';
 
-/** Whether this worker may serve a request ("Admission" in docs/architecture.md). */
+/** Whether this worker may serve a request ("Admission" in contributing/rules.md). */
 export type AdmissionRule =
   | { readonly kind: 'serve' }
   /** The balancer knows a newer view: wait for it. */

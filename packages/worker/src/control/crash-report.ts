@@ -9,7 +9,7 @@ import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from './control-client.ts';
 import type { WorkerIdentity } from './identity.ts';
 
-/** Written by a crashing worker. The running requests are the suspects ("Query of death" in docs/architecture.md). */
+/** Written by a crashing worker. The running requests are the suspects ("Query of death" in contributing/rules.md). */
 interface CrashReportFile {
   readonly running: readonly RequestId[];
   /** The running request whose code ended the process, if that is known. */

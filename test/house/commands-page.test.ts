@@ -1,0 +1,22 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { commands } from '../../packages/limpet/src/cli.ts';
+// @ts-expect-error: a script without types
+import { commandsPage } from '../../scripts/write-commands.mjs';
+
+const page = readFileSync(new URL('../../docs/commands.md', import.meta.url), 'utf8');
+
+describe('the page of commands', () => {
+  test('equals what `npm run docs` writes', () => {
+    expect(page).toBe(commandsPage());
+  });
+
+  test('has a section for every command, with each of its flags', () => {
+    const missing = commands.flatMap(({ name, flags }) => {
+      const section = page.split(`\n### limpet ${name}\n`)[1]?.split('\n##')[0];
+      if (section === undefined) return [name];
+      return flags.filter(({ flag }) => !new RegExp(`\`${flag}[ \`]`).test(section)).map(({ flag }) => `${name} ${flag}`);
+    });
+    expect(missing).toEqual([]);
+  });
+});
