@@ -5,21 +5,17 @@ import { flagOf, namesOf, optionNames } from '../packages/config/dist/options/op
 import { commandGroups } from '../packages/limpet/dist/cli.js';
 import { cell, code } from './markdown-text.mjs';
 
-/** The page that shows a command in use. */
+/** For a command that a guide describes, the page has only the summary of the help, and this link. */
 const guides = {
   start: '[Running an app](running.md)',
-  stop: '[A full stop](guarantees.md#a-full-stop)',
   restart: '[A rolling restart](deploys.md#a-rolling-restart)',
   reload: '[Change the configuration](production.md#change-the-configuration)',
-  check: '[Check your settings](configuration.md#check-your-settings)',
   service: '[Production](production.md)',
   deploy: '[Deploys](deploys.md)',
   canary: '[A canary](deploys.md#a-canary)',
   receive: '[From a git push to a deploy](deploys.md#from-a-git-push-to-a-deploy)',
-  status: '[The status](monitoring.md#the-status)',
   dashboard: '[The dashboard](monitoring.md#the-dashboard)',
   logs: '[Logs](monitoring.md#logs)',
-  move: '[Pins](deploys.md#pins)',
 };
 
 const isJson = ({ flag }) => flag === '--json';
@@ -37,14 +33,14 @@ function formatSharedFlags({ flags, options }) {
 const listOf = (words) => new Intl.ListFormat('en-GB').format(words);
 
 function formatCommand(command) {
-  const { name, usage, about, flags } = command;
+  const { name, usage, summary, about, flags } = command;
   const rows = flags
     .filter((one) => !isJson(one))
     .map(({ flag, placeholder, means }) => `| ${cell(code(`${flag} ${placeholder}`.trim()))} | ${cell(means)} |`);
   return [
     `### limpet ${name}`,
     `\`\`\`text\nlimpet ${usage}\n\`\`\``,
-    `${cell(about)}${name in guides ? ` See ${guides[name]}.` : ''}`,
+    name in guides ? `This command ${cell(summary)}. See ${guides[name]}.` : cell(about),
     rows.length === 0 ? '' : `| flag | what it does |\n|---|---|\n${rows.join('\n')}`,
     formatSharedFlags(command),
   ]

@@ -79,7 +79,6 @@ const guides = {
   stickiness: '[Stickiness](#stickiness)',
   versions: '[Versions](#versions)',
   upstreamPath: '[Pools, paths and headers](#pools-paths-and-headers)',
-  pools: '[Pools, paths and headers](#pools-paths-and-headers)',
 };
 
 /** The page explains times, sizes and names once, so their examples are left out. */
@@ -263,6 +262,8 @@ Limpet keeps these so that existing settings and programs go on working. You nee
 ${secondNameRows()}
 
 The older names also work as variables and as keys, and \`limpet check --json\` uses them.
+
+\`--copies\` matters only with the value 1, because no buddy holds a copy of a session:
 
 ${optionTable(groups.older)}
 

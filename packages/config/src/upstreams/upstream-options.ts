@@ -61,7 +61,7 @@ export const upstreamShape = shape({
       reader: whole(0, upstreamWeightMax),
       byDefault: '1',
       means: 'Relative share of new users.',
-      effect: 'Weight 2 gets twice as many as weight 1. Weight 0 serves only users who are already pinned to it.',
+      effect: 'Weight 2 gets twice as many as weight 1. Weight 0 serves only the users that it already has.',
     },
     backup: {
       reader: toggle,
