@@ -8,7 +8,7 @@ import { code } from './markdown-text.mjs';
 const remedies = [
   [
     ['LIMPET_ALL_NODES_FAILED'],
-    "The app has failed at every start. See [The app does not start](troubleshooting.md#the-app-does-not-start).",
+    'The app has failed at every start. See [The app does not start](troubleshooting.md#the-app-does-not-start).',
   ],
   [
     ['LIMPET_NO_NODE', 'LIMPET_NOT_EXECUTED', 'LIMPET_NOT_ANSWERED'],
@@ -30,7 +30,10 @@ const remedies = [
     ['LIMPET_NO_ANSWER'],
     'The response has not begun within `--response-timeout`, or for an upstream within `--upstream-timeout`.',
   ],
-  [['LIMPET_UNKNOWN_ANSWER'], "The app has sent [an invalid response](http.md#responses). Limpet's output has the reason."],
+  [
+    ['LIMPET_UNKNOWN_ANSWER'],
+    "The app has sent [an invalid response](http.md#responses). Limpet's output has the reason.",
+  ],
   [
     ['LIMPET_OVERLOADED'],
     'Requests arrive [faster than the app serves them](http.md#crowds-and-overload), or have reached [a fixed limit](http.md#limits) of the balancer.',

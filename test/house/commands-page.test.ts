@@ -15,7 +15,9 @@ describe('the page of commands', () => {
     const missing = commands.flatMap(({ name, flags }) => {
       const section = page.split(`\n### limpet ${name}\n`)[1]?.split('\n##')[0];
       if (section === undefined) return [name];
-      return flags.filter(({ flag }) => !new RegExp(`\`${flag}[ \`]`).test(section)).map(({ flag }) => `${name} ${flag}`);
+      return flags
+        .filter(({ flag }) => !new RegExp(`\`${flag}[ \`]`).test(section))
+        .map(({ flag }) => `${name} ${flag}`);
     });
     expect(missing).toEqual([]);
   });

@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { tableUnder } from './markdown.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const namesIn = (cell: string): readonly string[] => [...cell.matchAll(/`([\w/.-]+)[^`]*`/g)].map(([, name = '']) => name);
+const namesIn = (cell: string): readonly string[] =>
+  [...cell.matchAll(/`([\w/.-]+)[^`]*`/g)].map(([, name = '']) => name);
 
 test('the page of exports lists exactly the values that the package exports', () => {
   const [, , ...rows] = tableUnder(read('docs/exports.md'), '# Exports');

@@ -398,7 +398,8 @@ const table = {
     byDefault: null,
     takes: null,
     means: 'Configuration file: YAML, JSON or .mjs.',
-    effect: 'By default Limpet reads limpet.config.yaml, .yml, .json, .jsonc or .mjs in the working directory, if there is one.',
+    effect:
+      'By default Limpet reads limpet.config.yaml, .yml, .json, .jsonc or .mjs in the working directory, if there is one.',
   },
   runDir: {
     reader: path('<folder>'),
