@@ -16,8 +16,10 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const target = process.argv[2] ?? join(root, 'docs');
 const sessions = 240;
 const perSecond = 200;
-/** Until the charts have something to show. */
+/** Until the nodes are warm, and have run long enough to be restarted at once. */
 const warmMs = 45_000;
+/** The nodes, the failover and the timeline, without the charts below them. */
+const clip = { x: 0, y: 0, width: 1280, height: 604 };
 /** A node may be back before the page has shown the takeover. */
 const triesMax = 8;
 const redrawMs = 1_000;
@@ -70,7 +72,7 @@ try {
     await page.emulateMedia({ colorScheme });
     await page.locator(`[data-theme=${colorScheme}]`).waitFor();
     await span(redrawMs);
-    await page.screenshot({ path: join(target, `dashboard-${colorScheme}.png`) });
+    await page.screenshot({ path: join(target, `dashboard-${colorScheme}.png`), clip });
   }
 } finally {
   isOver = true;
