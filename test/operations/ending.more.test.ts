@@ -7,7 +7,7 @@ import { fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { spanOf, waitUntil } from '../support/wait-until.ts';
 
 /** `/slow` runs until the file `confirmed` exists. The app ends as Nest does, by raising the signal again. */
 const app = `import { existsSync, writeFileSync } from 'node:fs';
@@ -99,4 +99,24 @@ describe('a restart of the only node', () => {
     expect(await order.result).toBe(502);
     expect(cluster.output()).toMatch(/1 request was cut after 0\.3 s \(--drain-time\): POST \/slow"/);
   });
+});
+
+test('sends no request to the only worker while it exits, where a large one would get 502', async () => {
+  const folder = temporaryFolder();
+  const exiting = `process.prependOnceListener('SIGINT', () => {
+    writeFileSync('exiting', '');
+    while (!existsSync('sent')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  });`;
+  writeFileSync(join(folder, 'app.mjs'), app + exiting);
+  const cluster = await startCluster({ app: 'app.mjs', folder, nodes: 1 });
+  const post = () => fetchOnce(cluster.url, { method: 'POST', body: Buffer.alloc(20_000) });
+  const before = await post();
+  const restart = operate(cluster, 'restart', 'n1');
+  await waitUntil(() => existsSync(join(folder, 'exiting')), { what: 'the exit' });
+  const during = post();
+  await spanOf(200);
+  writeFileSync(join(folder, 'sent'), '');
+  const { status, body } = await during;
+  expect([status, body === before.body]).toEqual([200, false]);
+  await restart;
 });

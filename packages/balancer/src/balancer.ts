@@ -322,6 +322,7 @@ export class Balancer {
     this.#stopMs = Math.max(orphanGraceMs, welcome.stopMs);
     if (welcome.codeChanges !== this.#cluster.settings?.codeChanges) this.#context.suspects.clear();
     const settings = this.#cluster.welcome(welcome);
+    if (welcome.refusing !== undefined) this.#upstreams.closeTo(welcome.refusing);
     const common = { rankKey: sipKey(rankKey), macKeys: macKeys.map(sipKey), balancers };
     pools.applySettings(welcome.pools, common, welcome.nodeStickiness);
     pools.nodes.setLosesMemory(welcome.keepsUsersInMemory === true);

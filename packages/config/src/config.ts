@@ -158,6 +158,8 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly startWaitMs?: number;
   /** Balancer: the view in which the only node was last told to restart. A request that the node does not take waits for a later view. */
   readonly lastView?: ViewNumber;
+  /** Balancer: the address of the last worker that has sent `refusing`. */
+  readonly refusing?: string;
   /** Balancer: changes when the app's code may have changed. That lifts the refusals of requests that have crashed workers. */
   readonly codeChanges?: number;
   /** Balancer: the app is known to keep users' data in the memory of each worker. */

@@ -219,7 +219,9 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   };
   const ownPorts = new ExtraPorts(ports);
   shareDatagramPorts(ports);
-  stopper.beforeStop(() => {
+  stopper.onRefusing((isOnlyNode) => {
+    // Of any other node, the balancers know from the view that it is leaving.
+    if (isOnlyNode) control.send({ kind: 'refusing' });
     ownPorts.close();
     peers.leave();
   });

@@ -1,4 +1,5 @@
 import { printable } from '@limpet/core';
+import { afterInput } from '@limpet/transport';
 import type { RunningRequest, RunningRequests } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { WebSockets } from './http/websockets.ts';
@@ -7,8 +8,9 @@ import { isEventStream, serveUntilLull } from './lull.ts';
 
 /** The time for the app's own shutdown, unless the supervisor sets one. */
 const ownEndMsDefault = 2_000;
-/** Time to read the requests that a balancer sent before it knew of the stop, so that they get their 421. */
-const onTheirWayMs = 50;
+/** A balancer that has not closed its connections within this time is paused, or has not been told of the stop. */
+const disconnectMs = 2_000;
+const recheckMs = 5;
 /** A signal may come before the close of a dead supervisor's link. It still counts if the link closes within this time. */
 const linkCloseMs = 1_000;
 /** The time in which a signal that the app has sent to itself reaches its listeners. */
@@ -42,7 +44,7 @@ export class GracefulStop {
   readonly #own = (): void => this.#signalled();
   #isSupervised: () => boolean = () => true;
   #flush: () => Promise<unknown> = async () => {};
-  #beforeStop: () => void = () => {};
+  #onRefusing: (isOnlyNode: boolean) => void = () => {};
 
   constructor(endpoint: AppSocketPath, running: RunningRequests, webSockets: WebSockets) {
     this.#endpoint = endpoint;
@@ -54,9 +56,9 @@ export class GracefulStop {
     return this.#stopping;
   }
 
-  /** Called when the stop begins. */
-  beforeStop(act: () => void): void {
-    this.#beforeStop = act;
+  /** `act` is called when the worker begins to refuse requests. */
+  onRefusing(act: (isOnlyNode: boolean) => void): void {
+    this.#onRefusing = act;
   }
 
   /**
@@ -99,8 +101,6 @@ export class GracefulStop {
   /**
    * Refuses new requests, waits up to `graceMs` for running ones while closing WebSockets over `spreadMs`, calls `last`, and exits with
    * code 0. If the app listens for a stop signal, it gets that before the exit, and `ownEndMs` to end by itself.
-   *
-   * It closes no connection of a balancer. One that is idle gets 421 for its next request, and ends with the process.
    */
   async stop(
     graceMs: number,
@@ -115,18 +115,31 @@ export class GracefulStop {
     this.#stopping = true;
     const endsAt = performance.now() + graceMs;
     const lull = flushes && this.#handler !== null ? await serveUntilLull(this.#handler, endsAt, isEventStream) : null;
-    this.#beforeStop();
     this.#handler?.admission.stop();
     this.#endpoint.shut();
+    this.#onRefusing(flushes);
     for (const { response } of lull?.remaining ?? []) response?.destroy();
     lull?.release();
     const webSocketsClosed = this.#webSockets.closeAll(lull === null ? spreadMs : 0);
-    await after(Math.min(onTheirWayMs, graceMs));
     await this.#running.idle(endsAt - performance.now());
     reportCut(lull === null ? this.#running.open() : lull.remaining.filter((run) => !isEventStream(run)), graceMs);
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
+    await this.#untilDisconnected(Math.min(endsAt, performance.now() + disconnectMs));
     await last?.();
     this.#signalApp(ownEndMs);
+  }
+
+  /**
+   * Leaves it to the balancers to close their connections, and refuses the requests that come until then. If the worker closed one, a
+   * request could be on its way, and the balancer could not tell whether that has run.
+   */
+  async #untilDisconnected(untilMs: number): Promise<void> {
+    for (;;) {
+      // A connection may be waiting to be accepted.
+      await new Promise<void>(afterInput);
+      if (!this.#handler?.isConnected || performance.now() >= untilMs) return;
+      await after(recheckMs);
+    }
   }
 
   /**

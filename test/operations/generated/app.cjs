@@ -44,6 +44,7 @@ app.post('/write', (req, res) => {
   count(req);
   res.json(describe(req));
 });
+app.post('/form', (req, res) => req.resume().once('end', () => res.json(describe(req))));
 app.post('/upload', async (req, res) => {
   const hash = createHash('sha1');
   for await (const piece of req) hash.update(piece);
@@ -86,3 +87,6 @@ setTimeout(() => {
   if (SHUTDOWN === 'closes') process.on('SIGTERM', () => server.close(() => process.exit(0)));
   if (SHUTDOWN === 'lingers') process.on('SIGTERM', () => setTimeout(() => process.exit(0), 1_200));
 }, Number(START_MS));
+
+// As a logger that flushes its file. A request that is sent to the process now is never read.
+process.on('exit', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150));

@@ -14,6 +14,7 @@ export const downloadBytes = 12 * 2 ** 20;
 const download = Buffer.alloc(downloadBytes, 'abcdefghijklm');
 /** After this time a client gives up a download whose bytes are still arriving. */
 const downloadMsMax = 10_000;
+const form = Buffer.alloc(20_000, 'uvw');
 const uploadPiece = Buffer.alloc(40_000, 'nopqrst');
 
 /** What the app says about the session. */
@@ -95,6 +96,11 @@ export class Tab {
       // A repetition changes nothing.
       if (isKeyed && this.#rng.chance(0.1)) this.#check(await send(), 0);
     });
+  }
+
+  /** Sends a form, and changes no session. */
+  async submit(): Promise<void> {
+    await this.#judge('a form', afterKill.once, (sent) => this.#fetch('POST', this.#path('/form', sent), {}, form));
   }
 
   async upload(pieces: number): Promise<void> {
@@ -229,8 +235,8 @@ export class Tab {
     return { ...(client.cookies.size > 0 && { cookie: client.cookieHeader }), ...(isBrowser && fromPage), ...more };
   }
 
-  async #fetch(method: string, path: string, headers: OutgoingHttpHeaders): Promise<SessionReport> {
-    const options = { method, headers: this.#headers(headers), timeoutMs: hangMs };
+  async #fetch(method: string, path: string, headers: OutgoingHttpHeaders, body?: Buffer): Promise<SessionReport> {
+    const options = { method, ...(body && { body }), headers: this.#headers(headers), timeoutMs: hangMs };
     const response = await this.#user.client.send(path, options);
     if (response.status !== 200) throw refusal(response.status, response.outcome, response.body);
     return response.json<SessionReport>();
@@ -289,6 +295,7 @@ export class Traffic {
   readonly #tabs: Tab[] = [];
   readonly #clients: Client[] = [];
   readonly #loops: Promise<void>[] = [];
+  readonly #anonymous: TrafficUser;
   #streams = 100;
   #isEnding = false;
 
@@ -296,6 +303,8 @@ export class Traffic {
     this.#url = url;
     this.#history = history;
     this.#seed = seed;
+    this.#anonymous = { name: 'nobody', client: new Client(url), isBrowser: false };
+    this.#clients.push(this.#anonymous.client);
   }
 
   get badGateways(): number {
@@ -327,13 +336,22 @@ export class Traffic {
       else await tab.write(0, own.chance(0.5));
       user.client.close();
     });
+    this.#repeat(50, async (own) => void this.#loops.push(this.#postAnonymously(own)));
     return users;
+  }
+
+  /**
+   * These do not wait for each other, so they go on arriving while a worker ends. The kernel cannot prove that a body of this size was
+   * unread.
+   */
+  #postAnonymously(rng: Rng): Promise<void> {
+    return new Tab(this.#history, this.#anonymous, 'none', rng).submit();
   }
 
   /** Waits for the running requests, and then checks every session once more. */
   async end(): Promise<void> {
     this.#isEnding = true;
-    await Promise.all(this.#loops);
+    for (const loop of this.#loops) await loop;
     for (const tab of this.#tabs) if (this.#history.findings.length === 0) await tab.read();
     for (const client of this.#clients) client.close();
   }

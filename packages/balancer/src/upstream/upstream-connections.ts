@@ -277,6 +277,11 @@ export class NodeConnectionTable {
     }
   }
 
+  /** Closes the connections to a worker that is about to end, each after its response. */
+  closeTo(address: string): void {
+    this.#byAddress.get(address)?.close();
+  }
+
   async close(): Promise<void> {
     await Promise.all([...this.#byAddress.values()].map((upstream) => upstream.destroy()));
   }

@@ -255,6 +255,8 @@ export type ToSupervisor =
   | { readonly kind: 'closed' }
   /** The app has closed a server that had served users, and another one has taken its place. */
   | { readonly kind: 'replaced' }
+  /** The only worker is stopping, and its socket is gone. It waits for the balancers to close their connections. */
+  | { readonly kind: 'refusing' }
   /** Repeated while true: the worker has taken over every session that this view gives it. */
   | {
       readonly kind: 'done';

@@ -111,6 +111,8 @@ export interface ClusterContext
   longestStartMs: number | null;
   /** See `Welcome.lastView`. */
   lastView: ViewNumber | null;
+  /** See `Welcome.refusing`. */
+  refusing: string | null;
   /** Counts the restarts and changes of version that an operator has asked for. */
   codeChanges: number;
   /** A worker has reported that the app keeps users' data in its memory. */
@@ -187,6 +189,7 @@ export function createContext(
     reloading: null,
     longestStartMs: null,
     lastView: null,
+    refusing: null,
     codeChanges: 0,
     keepsUsersInMemory: false,
     abandonedRestart: null,

@@ -1,4 +1,4 @@
-import { LimpetError, Repository } from '@limpet/core';
+import { formatAddress, LimpetError, Repository } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
@@ -94,6 +94,10 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     case 'closed':
       replaceClosedWorker(cluster, worker);
       if (worker.hasClosedServer) markFormerServers(cluster, worker);
+      return;
+    case 'refusing':
+      cluster.refusing = formatAddress({ id: node, incarnation });
+      welcomeBalancers(cluster);
       return;
     case 'replaced':
       markFormerServers(cluster, worker);

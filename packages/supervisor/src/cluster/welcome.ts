@@ -26,6 +26,7 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     appPortsFile: cluster.run.appPorts,
     startWaitMs: planStartWait(cluster),
     ...(cluster.lastView !== null && { lastView: cluster.lastView }),
+    ...(cluster.refusing !== null && { refusing: cluster.refusing }),
     codeChanges: cluster.codeChanges,
     keepsUsersInMemory: cluster.keepsUsersInMemory,
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),

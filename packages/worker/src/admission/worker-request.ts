@@ -146,6 +146,7 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
 export class AppRequestHandler implements ServerInterceptor {
   readonly options: AppRequestHandlerOptions;
   readonly #connections = new WeakMap<Duplex, BalancerConnection>();
+  #openConnections = 0;
   readonly admission: RequestAdmission;
   /** The request that is being passed to the app. It stays set if the app throws, for the crash report. */
   calling: RequestId | null = null;
@@ -167,8 +168,17 @@ export class AppRequestHandler implements ServerInterceptor {
     return this.options.deadlineMs / 2;
   }
 
+  /** Whether a balancer has a connection to this worker, on which it could send a request. */
+  get isConnected(): boolean {
+    return this.#openConnections > 0;
+  }
+
   connection(socket: Socket, port: number): void {
     presentPeer(socket, port);
+    this.#openConnections += 1;
+    socket.once('close', () => {
+      this.#openConnections -= 1;
+    });
     this.#connections.set(socket, { gate: new Gate(socket), shared: new SharedSocket(socket), response: null });
   }
 
