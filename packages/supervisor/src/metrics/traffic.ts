@@ -102,6 +102,9 @@ export const round = (value: number): number => Math.round(value * 100) / 100;
 
 const nothingCounted = noCounts(requestMetrics);
 
+/** A balancer of an earlier release does not report the newer counters. */
+export const withAllCounters = (counters: NodeCounters): NodeCounters => ({ ...nothingCounted, ...counters });
+
 type BalancerCounters = readonly NodeCounters[];
 
 /** The balancers' counters, over all their incarnations. */
@@ -116,11 +119,7 @@ export class TrafficTotals {
       totals = new CumulativeTotals<BalancerCounters>([], addReports);
       this.#totals.set(balancer, totals);
     }
-    // A balancer of an earlier release does not report the newer counters.
-    totals.record(
-      incarnation,
-      nodes.map((counters) => ({ ...nothingCounted, ...counters })),
-    );
+    totals.record(incarnation, nodes.map(withAllCounters));
     this.#present.set(balancer, nodes);
   }
 

@@ -1,3 +1,4 @@
+import type { NodeCounters } from '@limpet/core';
 import { expect, test } from 'vitest';
 import type { NodeSlot } from '../processes/slot.ts';
 import { noTraffic } from './traffic.ts';
@@ -64,4 +65,14 @@ test('fails a version only for many recent errors above its limit', () => {
   look('v2', 10_400);
   look('v2', 20_300);
   expect(failure(5)).toBeNull();
+});
+
+test('reads the first report of an inherited balancer whose release lacks the newer counters', () => {
+  const { totals, counted, look } = totalsOf();
+  const report = { node: 'n1', codes: [[200, 10, 0]], latency: { counts: [10], sum: 1 }, retries: 0, failovers: 0 };
+  totals.inheritBalancer('b1', 1);
+  totals.skipInherited('b1', 1, [report as unknown as NodeCounters]);
+  counted.n1 = { requests: 12, errors: 0 };
+  look('v2', 0);
+  expect(totals.of('v1').requests).toBe(2);
 });

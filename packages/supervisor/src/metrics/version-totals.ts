@@ -1,5 +1,5 @@
 import type { NodeCounters } from '@limpet/core';
-import { type NodeTraffic, quantile, type TrafficFigures, trafficOf } from './traffic.ts';
+import { type NodeTraffic, quantile, type TrafficFigures, trafficOf, withAllCounters } from './traffic.ts';
 
 type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
 
@@ -48,7 +48,7 @@ export class VersionTotals {
   skipInherited(balancer: string, incarnation: number, report: readonly NodeCounters[]): void {
     if (this.#inherited.get(balancer) !== incarnation) return;
     this.#inherited.delete(balancer);
-    for (const counters of report) {
+    for (const counters of report.map(withAllCounters)) {
       const { node } = counters;
       if (node !== null)
         this.#before.set(node, addVersionCounters(this.#before.get(node) ?? nothing, trafficOf(counters)));
