@@ -26,7 +26,7 @@ export const ownInstallation = (): Installation => readCopy(packageFiles.manifes
 /** From this contract on, `session()` and the adapters of a copy work in the workers of every other copy with the same version. */
 const sharedRuntimeContract = 2;
 /** Earlier versions whose `session()` and adapters work in this version's workers. */
-const sharedRuntimeVersions: readonly string[] = ['0.1.0', '0.2.0'];
+const sharedRuntimeVersions: readonly string[] = ['0.1.0', '0.2.0', '0.3.0'];
 
 /**
  * Workers use the installation that the app imports, so that `session()` and the worker runtime are the same code. They use this command's
