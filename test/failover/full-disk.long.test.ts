@@ -84,7 +84,7 @@ function startWithLittleMemory(flags: readonly string[]): Promise<SpawnedCluster
 const warningsOf = ({ events }: SpawnedCluster): readonly string[] =>
   events.flatMap(({ event, msg }) => (event === 'warning' && String(msg).includes('session log') ? [String(msg)] : []));
 
-test('little shared memory: the log is in the run directory, which is told once', async () => {
+test('keeps the session log in the run directory when shared memory is too small, and warns once', async () => {
   const cluster = await startWithLittleMemory([]);
   const users = await createUsers(cluster.url, 20);
   await cluster.kill('n1');

@@ -20,8 +20,9 @@ import { clockZeroNow } from '@limpet/transport';
 import { Redis } from 'ioredis';
 import { describe, expect, test } from 'vitest';
 import { startMemcached, startRedis } from '../../packages/session/testing/server.ts';
-import { readFormerStore, writeFormerStore } from '../../packages/supervisor/src/session-log/former-store.ts';
+import { readLastRepository, writeLastRepository } from '../../packages/supervisor/src/session-log/last-repository.ts';
 import { loadKeys } from '../../packages/supervisor/src/settings/keys.ts';
+import { startWithoutLimpet } from '../stores/account-machines.ts';
 import { forTest } from '../stores/servers.ts';
 import { Client } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
@@ -68,19 +69,21 @@ function restoreLog(stored: Stored, folder: string): void {
   }
 }
 
-function clientOf({ url }: SpawnedCluster, cookies: Cookies): Client {
+function clientOf({ url }: Pick<SpawnedCluster, 'url'>, cookies: Cookies): Client {
   const client = new Client(url);
   for (const [cookie, value] of Object.entries(cookies)) client.cookies.set(cookie, value);
   return client;
 }
 
-/** Starts a Redis with the hashes of the fixture, and returns the flags for it. */
+/** Starts a Redis with the keys of the fixture, and returns the flags for it. */
 async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: string, url: string]> {
   const { port } = await forTest(startRedis());
   const redis = new Redis(port, '127.0.0.1');
   for (const [key, fields] of Object.entries<Cookies>(readJson(stored(name, 'hashes.json')))) {
     for (const [field, value] of Object.entries(fields)) await redis.hset(key, field, Buffer.from(value, 'base64'));
   }
+  const strings: Cookies = existsSync(stored(name, 'strings.json')) ? readJson(stored(name, 'strings.json')) : {};
+  for (const [key, value] of Object.entries(strings)) await redis.set(key, value, 'PX', 3_600_000);
   await redis.quit();
   return ['--store', `redis://127.0.0.1:${port}`];
 }
@@ -200,8 +203,12 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
     const file = join(folder, '.limpet', 'former-store.json');
     const { macKeys } = loadKeys(null, join(folder, '.limpet', 'keys'));
     const fields = readJson(file);
-    expect(readFormerStore(file, macKeys)?.repository.reveal()).toBe('redis://127.0.0.1:24710');
-    writeFormerStore(file, { repository: Repository.parse(url) as Repository, newestIn: 'log', copies: {} }, macKeys);
+    expect(readLastRepository(file, macKeys)?.repository.reveal()).toBe('redis://127.0.0.1:24710');
+    writeLastRepository(
+      file,
+      { repository: Repository.parse(url) as Repository, newestIn: 'log', copies: {} },
+      macKeys,
+    );
     writeFileSync(file, JSON.stringify({ ...fields, url: readJson(file).url }));
   }
 
@@ -232,5 +239,25 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
     const flags = await restoreRedis(stored, 'back-from-redis');
     replaceFormerUrl(folder, flags[1]);
     await expectUsers(await startCluster({ folder, app, nodes: 1, flags }), 'back-from-redis', ['anne', 'cy', 'dan']);
+  });
+});
+
+describe('the sessions that Limpet 0.3.0 has shared with connect-redis', () => {
+  const stored = storedBy('8793bb1c');
+  const app = fileURLToPath(new URL('../stores/apps/account-app.cjs', import.meta.url));
+
+  test('open whole, are still shared, and can all be ended', async () => {
+    const flags = await restoreRedis(stored, 'shared');
+    const [cluster, other] = await Promise.all([
+      startCluster({ folder: folderOf(stored, 'shared'), app, nodes: 1, flags }),
+      startWithoutLimpet({ CONNECT_REDIS: flags[1] }),
+    ]);
+    const users = Object.values<Cookies>(readJson(stored('shared', 'cookies.json')));
+    const clickAt = (machine: { url: string }): Promise<string[]> =>
+      Promise.all(users.map(async (cookies) => (await clientOf(machine, cookies).get('/click')).body));
+    expect(await clickAt(cluster)).toEqual(['ann 2', 'bob 2', 'nobody']);
+    expect(await clickAt(other)).toEqual(['ann 3', 'bob 3', 'nobody']);
+    await new Client(cluster.url).get('/clear');
+    expect(await clickAt(other)).toEqual(['nobody', 'nobody', 'nobody']);
   });
 });

@@ -32,7 +32,7 @@ function replaceAll(members: LogMembers, by: NodeId): void {
 }
 
 describe('members whose logs are deleted', () => {
-  test('keep the sessions of one that is killed at once, also for its successor', async () => {
+  test('lose no session when one of them is killed right after the deletion, nor when all are replaced later', async () => {
     const { members, ids, expectAll } = await withDeletedLogs();
     members.kill(n1);
     members.publish([n2]);

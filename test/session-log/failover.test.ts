@@ -108,7 +108,7 @@ describe('the session log', () => {
     expect(await increment(members, id, request)).toMatchObject({ kind: 'duplicate' });
   });
 
-  test('creates a session that a leaving member begins at its primary', async () => {
+  test('gives a session that begins at a leaving member to a member that stays', async () => {
     const members = started([n1, n2]);
     members.publish([n2], [n1]);
     const id = await begin(members, n1, { n: 5 });

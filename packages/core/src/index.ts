@@ -13,6 +13,7 @@ export {
   likelyIdsFromResponse,
   mcpHeader,
 } from './affinity/detected-ids.ts';
+export * from './base/attempt.ts';
 export * from './base/collections.ts';
 export * from './base/ids.ts';
 export * from './base/siphash.ts';

@@ -7,6 +7,7 @@ export { refuseUncaught, warnOnce } from './engine/request-errors.ts';
 export { lock } from './middleware/lock.ts';
 export { enterSession, markBegun, type SessionMiddleware, session } from './middleware/middleware.ts';
 export type { SessionOptions } from './middleware/options.ts';
+export { closeAfterUnread } from './middleware/refusal.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
 export { withSession } from './middleware/with-session.ts';
 export type { RedisSite } from './redis/redis-site.ts';

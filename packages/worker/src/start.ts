@@ -31,7 +31,8 @@ import { shareDatagramPorts } from './listen/datagram-ports.ts';
 import { EarlySocket } from './listen/early-socket.ts';
 import { ExtraPorts, PortMarker } from './listen/extra-ports.ts';
 import { patchListen } from './listen/listen-patch.ts';
-import { PortNotices, Readiness } from './listen/readiness.ts';
+import { PortNotices } from './listen/port-notices.ts';
+import { Readiness } from './listen/readiness.ts';
 import { awaitReadyPath } from './listen/ready-check.ts';
 import { appReadsPort, SiteChoice } from './listen/site-choice.ts';
 import { AppPeers } from './peers/peers.ts';
@@ -61,7 +62,7 @@ const longWaitMs = 10_000;
 
 /** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
 export async function startWorker(run: WorkerIdentity): Promise<void> {
-  lowerHelperPriority();
+  lowerHelperPriority(run.flags);
   // Output normally goes to files, but an operator may use pipes. A closed pipe must not crash the worker.
   process.stdout.on('error', () => {});
   process.stderr.on('error', () => {});

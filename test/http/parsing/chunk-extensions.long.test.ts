@@ -1,6 +1,6 @@
 import { clientLimitsDefault } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
-import { joinsChunks } from '../../../packages/balancer/src/http1/chunk-extensions.ts';
+import { detectChunkJoining } from '../../../packages/balancer/src/http1/chunk-extensions.ts';
 import { refusal, request, statusOf } from '../rig/duties.ts';
 import { responseTo } from '../rig/recording-upstream.ts';
 import { type RawClient, Rig, until } from '../rig/rig.ts';
@@ -34,7 +34,7 @@ test.each([
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
     const chunk = `${paddedSize(bytes)}\r\n${'x'.repeat(bytes)}\r\n`;
     // Where Node joins chunks, each byte of them may have been one of its own: what that leaves open is filled first.
-    const open = joinsChunks() ? 20 * (bytes - 1) * plain : 0;
+    const open = (await detectChunkJoining()) ? 20 * (bytes - 1) * plain : 0;
     const filler = extendedBy(16_000).repeat(open / 16_000) + (open === 0 ? '' : extendedBy(open % 16_000));
     const fillers = Math.ceil(open / 16_000);
     /** Each piece once the one before is read here: the balancer asks for more of one client while it answers another. */

@@ -1,6 +1,5 @@
 import {
   acceptsNewSessions,
-  changedFamilies,
   compareViews,
   type Death,
   deathsMax,
@@ -13,11 +12,13 @@ import {
   type RequestId,
   type SessionId,
   type View,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { expectedPlacement } from '../cluster/placement-rules.ts';
 import type { SimRequest } from '../cluster/wire.ts';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
+import { changedFamilies } from './changed-families.ts';
 
 /** After so long the supervisor must have noticed that a process is stopped, in milliseconds. */
 const surelySilentMs = 1_400;
@@ -152,7 +153,7 @@ export class ClusterChecker {
       if (moved === null || moved.has(familyOf(id))) continue;
       // A step of a slow start moves sessions only to the processes that start slowly.
       const { nodes = {}, shift = 1 } = before.slowStart ?? {};
-      if (is in nodes || (shift < 1 && (view.members[is]?.arm ?? 0) === view.homing?.shift?.to)) continue;
+      if (is in nodes || (shift < 1 && versionSlotOfMember(view.members[is]) === view.homing?.shift?.to)) continue;
       if (!gone.includes(was) && !come.includes(is))
         this.#world.fail('placement', `${id} moves from ${was} to ${is} in ${formatViewNumber(view)}`);
     }
@@ -163,6 +164,6 @@ export class ClusterChecker {
 function explainMisplaced(node: NodeId, id: SessionId, view: View): string | null {
   const { versionSlot, node: place } = expectedPlacement(view, id);
   if (place !== null && view.ring.includes(place)) return place === node ? null : `${id}, which was put on ${place}`;
-  const isOfVersionSlot = (member: NodeId): boolean => (view.members[member]?.arm ?? 0) === versionSlot;
+  const isOfVersionSlot = (member: NodeId): boolean => versionSlotOfMember(view.members[member]) === versionSlot;
   return !isOfVersionSlot(node) && view.ring.some(isOfVersionSlot) ? `${id} of version ${versionSlot}` : null;
 }

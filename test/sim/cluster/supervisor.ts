@@ -211,7 +211,7 @@ export class Supervisor {
     if (this.membership === null) return;
     life.ready = true;
     const { node, incarnation } = life;
-    const ready = { kind: 'ready', node, incarnation, arm: this.world.versionSlotOf(node) } as const;
+    const ready = { kind: 'ready', node, incarnation, versionSlot: this.world.versionSlotOf(node) } as const;
     this.healthStep(ready);
     const { view } = this;
     // A member that was inherited is where it belongs.

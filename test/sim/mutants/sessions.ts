@@ -126,7 +126,7 @@ export const sessionMutants: readonly Mutant[] = [
     name: 'an id does not say which version made it',
     rule: 'placement',
     file: 'packages/session-log/dist/engine/session-id-generator.js',
-    find: 'versionSlot: sibling === null ? (view()?.members[node]?.arm ?? 0) : versionSlotOf(sibling),',
+    find: 'versionSlot: sibling === null ? versionSlotOfMember(view()?.members[node]) : versionSlotOf(sibling),',
     replace: 'versionSlot: 0,',
     why: 'A canary’s session moves to the main version.',
   },

@@ -7,6 +7,7 @@ import {
   nodePool,
   placementRingOf,
   type Stickiness,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { openTo, type RoutingTable } from '../rules/route.ts';
 import { tagOf } from './pin-cookie.ts';
@@ -59,7 +60,8 @@ export function nodeCandidates(
     const weight = placementRingOf(view).rules.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
     const isOpen = open.includes(name);
-    const isOther = assignment !== null && (assignment.isDrawn !== true || isClosed(member.arm ?? 0)) && !isOpen;
+    const isOther =
+      assignment !== null && (assignment.isDrawn !== true || isClosed(versionSlotOfMember(member))) && !isOpen;
     const mode = !acceptsNewSessions(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
     const address = new NodeAddress(member, inFlight);
     return new NodeCandidate(name, weight, mode, address);

@@ -1,6 +1,7 @@
 import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan } from '@limpet/core';
 import { chooseVersion, defaultPool } from '@limpet/core';
 import { classifyRequest, isWriteOfPage } from '../rules/page-requests.ts';
+import type { CookieVersion } from '../rules/shared-versions.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 import { tagOf } from './pin-cookie.ts';
 
@@ -85,13 +86,17 @@ export class VersionPins {
     return (this.#plan.shares[this.nameOf(versionSlot) ?? ''] ?? 0) > 0;
   }
 
-  /** The version slot that the request's cookie stands for: null if this machine lacks that version, undefined without a cookie. */
-  findShown(request: AffinityRequest, nowMs: number): number | null | undefined {
+  findCookieVersion(request: AffinityRequest, nowMs: number): CookieVersion {
     const [shown] = this.#cookie.find(request, nowMs);
-    if (shown === undefined) return undefined;
+    if (shown === undefined) return 'no-cookie';
     const alike = [...this.#versionSlots].filter(([name]) => this.#cookieValueOf(name).name === shown.names);
     const exact = alike.find(([name]) => this.#cookieValueOf(name).address === shown.address);
-    return (exact ?? (this.isShared && alike.length === 1 ? alike[0] : undefined))?.[1] ?? null;
+    return (exact ?? (this.isShared && alike.length === 1 ? alike[0] : undefined))?.[1] ?? 'not-here';
+  }
+
+  #versionSlotInCookie(request: AffinityRequest, nowMs: number): number | null {
+    const found = this.findCookieVersion(request, nowMs);
+    return typeof found === 'number' ? found : null;
   }
 
   /**
@@ -118,14 +123,14 @@ export class VersionPins {
       // with no cookie of Limpet may have lost them on its way, to an asset host or in a CDN.
       const hasAllCookies = request.header('cookie')?.includes(`${nodeCookie}=`) || isWriteOfPage(request);
       const unnamed = hasAllCookies ? oldest.versionSlot : this.usualVersionSlot;
-      const page = this.findShown(request, moment.nowMs) ?? null;
+      const page = this.#versionSlotInCookie(request, moment.nowMs);
       // The cookie of a node may come from another machine, where that node has another version.
       if (page !== null && this.isShared) return { versionSlot: page, setCookie: null };
       return { versionSlot: page ?? unnamed, setCookie: null, isDrawn: true };
     }
     const isKnown = (name: string): boolean => Object.hasOwn(versionSlots, name);
     const shown = this.isShared
-      ? [this.nameOf(this.findShown(request, moment.nowMs) ?? null)]
+      ? [this.nameOf(this.#versionSlotInCookie(request, moment.nowMs))]
       : this.#cookie.find(request, moment.nowMs).map(({ names }) => names);
     const pinned = shown.flatMap((name) => name ?? []).find(isKnown);
     const header = (name: string): string | undefined => request.header(name);

@@ -44,19 +44,21 @@ export function limitChunkExtensions(
 
 /** Whether this Node joins the chunks of a packet, as v26.15 does. True until detected, because that is the lenient assumption. */
 let areJoined = true;
-export const joinsChunks = (): boolean => areJoined;
 
-/** Tests the parser with a synthetic request. A version check would miss backports. */
-export function detectChunkJoining(): void {
-  const server = createServer((request, response) => {
-    request.once('data', ({ length }: Buffer) => {
-      areJoined = length > 1;
-      response.end();
+/** Tests the parser with a synthetic request, and resolves with whether it joins chunks. A version check would miss backports. */
+export function detectChunkJoining(): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer((request, response) => {
+      request.once('data', ({ length }: Buffer) => {
+        areJoined = length > 1;
+        response.end();
+        resolve(areJoined);
+      });
     });
+    const socket = new Duplex({ read() {}, write: (_, __, done) => done() });
+    server.emit('connection', socket);
+    socket.push('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n1\r\ny\r\n0\r\n\r\n');
   });
-  const socket = new Duplex({ read() {}, write: (_, __, done) => done() });
-  server.emit('connection', socket);
-  socket.push('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n1\r\ny\r\n0\r\n\r\n');
 }
 
 /** HAProxy and others pad chunk sizes with zeros to a fixed width. */

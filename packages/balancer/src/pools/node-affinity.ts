@@ -9,6 +9,7 @@ import {
   type Pin,
   type PinTable,
   type UpstreamCandidate,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { AffinityResolver } from '../affinity/affinity-resolver.ts';
 import { connectionOf, mayNameId, openingBytes, opensConnection } from '../affinity/connection-ids.ts';
@@ -16,7 +17,8 @@ import { nodeCandidates, nodeStickiness, nodeTag, planNodePool } from '../affini
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
 import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { findSession, type RoutingTable } from '../rules/route.ts';
+import { findSession } from '../rules/find-session.ts';
+import type { RoutingTable } from '../rules/route.ts';
 import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
@@ -146,7 +148,8 @@ export class NodeAffinity {
   }
 
   /** Records and returns whether the member's version of the app uses Limpet's sessions. */
-  hasSessions({ hasSessions }: ResponseHead, { arm: versionSlot = 0 }: Member): boolean {
+  hasSessions({ hasSessions }: ResponseHead, member: Member): boolean {
+    const versionSlot = versionSlotOfMember(member);
     if (hasSessions) this.#withSessions.add(versionSlot);
     const isKnown = this.#withSessions.has(versionSlot);
     if (!isKnown) this.#isNeeded = true;
@@ -270,7 +273,11 @@ export class NodeAffinityRequest {
   get keepsVersionCookie(): boolean {
     const { assignment } = this.#request;
     if (assignment?.mayReplace === true && this.#resolver?.beginsSession !== true) return true;
-    return assignment?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== assignment.versionSlot;
+    return (
+      assignment?.isDrawn === true &&
+      this.#member !== null &&
+      versionSlotOfMember(this.#member) !== assignment.versionSlot
+    );
   }
 
   /** Learns the id of a connection that the response opens. */

@@ -5,6 +5,7 @@ import { isTrustedByServers } from '../http/fields.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { OutgoingHead, RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
+import { matchedPrefix } from '../rules/choose-pool.ts';
 import {
   hasParentSegment,
   replacePrefix,
@@ -13,7 +14,6 @@ import {
   splitHost,
   type UrlMapping,
 } from '../rules/reverse-mapping.ts';
-import { matchedPrefix } from '../rules/route.ts';
 import type { UpstreamAddress } from './pool-upstream.ts';
 
 /** Sets and removes configured headers. */

@@ -14,8 +14,8 @@ import { type AffinitySettings, freshKeys, pinByLink } from '../affinity/pool-pi
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { reportPauseMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
+import { choosePool } from '../rules/choose-pool.ts';
 import type { RoutingTable } from '../rules/route.ts';
-import { choosePool } from '../rules/route.ts';
 import { choiceInputsNow } from '../state/affinity-request.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import { AffinityMissLog } from './affinity-miss-log.ts';

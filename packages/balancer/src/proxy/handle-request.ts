@@ -6,7 +6,7 @@ import { type BodySource, readBody } from '../http/request-body.ts';
 import type { HeadOptions, RefusedRequest, RequestHead } from '../http/request-head.ts';
 import { liveBodyMs } from '../limits/limits.ts';
 import { warnOfGrpc } from '../log/log.ts';
-import { choosePool } from '../rules/route.ts';
+import { choosePool } from '../rules/choose-pool.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import type { ResponseStats } from '../telemetry/traffic.ts';
 import { sendRedirect, serveHealth, servePinLink } from './own-routes.ts';

@@ -7,6 +7,7 @@ import {
   placementBytes,
   type RequestId,
   type SessionId,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { ByteRange } from '../connection/bytes.ts';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
@@ -124,7 +125,7 @@ function drawSession(cluster: ClusterState, node: NodeId): SessionId | null {
   const key = cluster.settings?.macKeys[0];
   const isPrimary = view === null ? null : cluster.primaryTestFor(view, node);
   if (isPrimary === null || key === undefined) return null;
-  const versionSlot = view?.members[node]?.arm ?? 0;
+  const versionSlot = versionSlotOfMember(view?.members[node]);
   for (let draw = 0; draw < drawsMax; draw++) {
     const placement = secureRandom(placementBytes);
     if (isPrimary(placement))

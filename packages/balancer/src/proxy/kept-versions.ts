@@ -9,6 +9,7 @@ import {
   type SessionId,
   servingVersionSlot,
   versionSlotOf,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { type VersionPins, versionCookie } from '../affinity/version-pins.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -70,7 +71,8 @@ export class KeptVersionRoute {
   }
 
   /** Whether to discard the response and look the asset up in another version. */
-  isMiss(head: ResponseHead, { arm: versionSlot = 0 }: Member): boolean {
+  isMiss(head: ResponseHead, member: Member): boolean {
+    const versionSlot = versionSlotOfMember(member);
     if (!isAssetMissing(head.status, head.fields.first('content-type'))) return false;
     this.#untried = this.#untried.filter((one) => one !== versionSlot && one !== this.lookupVersionSlot);
     const [next] = this.#untried;
@@ -81,7 +83,8 @@ export class KeptVersionRoute {
     return true;
   }
 
-  readHead(head: ResponseHead, { arm: versionSlot = 0 }: Member): void {
+  readHead(head: ResponseHead, member: Member): void {
+    const versionSlot = versionSlotOfMember(member);
     if (!head.isFinal) return;
     // That version has seen no session, so its cookie would replace the user's.
     if (this.lookupVersionSlot !== null) head.removeCookies();
@@ -109,7 +112,7 @@ export class KeptVersionRoute {
       this.lookupVersionSlot ?? (session === null ? (assignment?.versionSlot ?? null) : this.#versionSlotOf(session));
     // The version may end during the wait.
     if (versionSlot === null || settings?.versions.has(versionSlot) !== true) return true;
-    return view?.ring.some((node) => (view.members[node]?.arm ?? 0) === versionSlot) === true;
+    return view?.ring.some((node) => versionSlotOfMember(view.members[node]) === versionSlot) === true;
   }
 }
 
@@ -126,7 +129,7 @@ export function followVersionCookie(
   const wanted = decideSharedVersion(versions, {
     created: versionSlotOf(session),
     served: versions.has(served) ? served : layout.rules.main,
-    shown: versions.findShown(affinityRequest, Date.now()),
+    inCookie: versions.findCookieVersion(affinityRequest, Date.now()),
     isPinned: layout.exceptions.has(familyOf(session)),
     isInPage: classifyRequest(affinityRequest) === 'in-page',
   });

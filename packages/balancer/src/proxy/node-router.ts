@@ -17,6 +17,7 @@ import {
   unreachable,
   type View,
   type ViewNumber,
+  versionSlotOfMember,
 } from '@limpet/core';
 import { processPace } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
@@ -138,14 +139,14 @@ export class NodeRouter implements Router {
     // First, because a response that is private anyway need not go without Limpet's cookies.
     const caching = decideCaching({
       isSplit: versions.isSplit,
-      isMain: (member.arm ?? 0) === versions.usualVersionSlot,
+      isMain: versionSlotOfMember(member) === versions.usualVersionSlot,
       isShown: session !== null || assignment?.isDrawn !== true,
       dependsOnPage: this.#kept?.isAsset === false,
     });
     if (caching !== 'any') head.makePrivate(caching === 'none');
     if ((this.#kept?.lookupVersionSlot ?? null) === null) this.#affinityRequest.readHead(head, member);
     this.#kept?.readHead(head, member);
-    if (settings.keepOldMs > 0 || versions.isShared) markPageAhead(this.#request, head, member.arm ?? 0);
+    if (settings.keepOldMs > 0 || versions.isShared) markPageAhead(this.#request, head, versionSlotOfMember(member));
     if (assignment?.setCookie && !this.#affinityRequest.keepsVersionCookie) head.addCookies([assignment.setCookie]);
   }
 

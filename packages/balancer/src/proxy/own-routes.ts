@@ -2,7 +2,7 @@ import { familyOf, type PinTarget, parsePinLink, type SessionFamily } from '@lim
 import { type Downstream, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestHead } from '../http/request-head.ts';
-import { findSession } from '../rules/route.ts';
+import { findSession } from '../rules/find-session.ts';
 import { affinityRequestOf, choiceInputsNow } from '../state/affinity-request.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { BalancerContext } from './route-request.ts';

@@ -8,7 +8,7 @@ import type { ConnectionBudget, OpenCounter, Semaphore } from '../limits/concurr
 import { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import type { Pools } from '../pools/pools.ts';
 import type { ServedPool } from '../pools/served-pool.ts';
-import { choosePool } from '../rules/route.ts';
+import { choosePool } from '../rules/choose-pool.ts';
 import type { AccessLog } from '../telemetry/access-log.ts';
 import type { Traffic } from '../telemetry/traffic.ts';
 import type { NodeContext } from './node-router.ts';

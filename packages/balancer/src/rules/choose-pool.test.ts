@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { choosePool } from './route.ts';
+import { choosePool } from './choose-pool.ts';
 
 const pool = (name: string, hosts: readonly string[], paths: readonly string[] = []) => ({ name, hosts, paths });
 

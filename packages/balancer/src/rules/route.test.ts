@@ -1,7 +1,8 @@
 import type { Member, View } from '@limpet/core';
 import { createRank, formatSessionId, type NodeId, nodeIdAt, sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { decideRoute, findSession, findSessions, openTo, planRoutes, type RoutingTable } from './route.ts';
+import { findSession, findSessions } from './find-session.ts';
+import { decideRoute, openTo, planRoutes, type RoutingTable } from './route.ts';
 
 const [n1, n2, n3, n4] = [1, 2, 3, 4].map(nodeIdAt) as [NodeId, NodeId, NodeId, NodeId];
 const rank = createRank(sipKey(new Uint8Array(16).fill(9)));

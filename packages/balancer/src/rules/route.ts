@@ -1,88 +1,15 @@
-import type { PoolPlan } from '@limpet/config';
 import {
   acceptsNewSessions,
-  cookieValuesMax,
-  keyOfSignedPair,
   type Member,
   type NodeId,
-  parseSessionId,
   placementRingOf,
   primaryOf,
   type Rank,
-  readCookie,
   type SessionId,
-  type SipKey,
-  sessionIdCharacters,
-  unsigned,
   type View,
+  versionSlotOfMember,
   type Weights,
 } from '@limpet/core';
-
-/**
- * The pool that serves this host and path, or null. The most specific host wins (exact name, then `*.`, then any host), then the longest
- * path, then the first in the list. `host`: the Host header. `path`: the raw request target. `..` and `%2F` are left to the upstream,
- * because pool paths are not access control.
- */
-export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
-  pools: readonly Pool[],
-  request: { readonly host: string; readonly path: string },
-): Pool | null {
-  // Fast path: most clusters have no pool, or one for all requests.
-  const [first] = pools;
-  if (first === undefined) return null;
-  if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
-  const { host, path } = request;
-  const name = nameOf(host);
-  let best: Pool | null = null;
-  let bestFit: MatchScore = { host: 0, path: -1 };
-  for (const pool of pools) {
-    const fit = { host: fitHost(pool.hosts, name), path: fitPath(pool.paths, path) };
-    if (fit.host < 0 || fit.path < 0) continue;
-    const isBetter = fit.host > bestFit.host || (fit.host === bestFit.host && fit.path > bestFit.path);
-    if (best !== null && !isBetter) continue;
-    best = pool;
-    bestFit = fit;
-  }
-  return best;
-}
-
-/** How exactly a pool's host and path fit; -1: not at all. */
-interface MatchScore {
-  readonly host: number;
-  readonly path: number;
-}
-
-/** Longer than any host name, so an exact match beats every wildcard. */
-const exact = 1_000;
-
-const nameOf = (host: string): string => host.toLowerCase().replace(/:\d*$/, '').replace(/\.$/, '');
-
-function fitHost(hosts: readonly string[], name: string): number {
-  let fit = hosts.length === 0 ? 0 : -1;
-  for (const host of hosts) {
-    const wanted = host.toLowerCase();
-    if (wanted === name) return exact;
-    // `*.example.org` matches all subdomains, but not example.org itself.
-    if (wanted.startsWith('*.') && name.endsWith(wanted.slice(1))) fit = Math.max(fit, wanted.length);
-  }
-  return fit;
-}
-
-/** The start of `path` that the longest of these prefixes matches, without a trailing slash. */
-export const matchedPrefix = (paths: readonly string[], path: string): string =>
-  path.slice(0, Math.max(0, fitPath(paths, path)));
-
-function fitPath(paths: readonly string[], path: string): number {
-  let fit = paths.length === 0 ? 0 : -1;
-  for (const prefix of paths) {
-    const whole = prefix.replace(/\/+$/, '');
-    if (!path.startsWith(whole)) continue;
-    // `/shop` matches `/shop/cart` and `/shop;jsessionid=…`, but not `/shopping`.
-    const next = path[whole.length];
-    if (next === undefined || next === '/' || next === '?' || next === ';') fit = Math.max(fit, whole.length);
-  }
-  return fit;
-}
 
 /** Where a request goes, and why. `session`: the session's primary. `load`: the less busy of two random members. */
 export type Route =
@@ -103,7 +30,7 @@ export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) =
   const primaries = view.ring.filter((node) => acceptsNewSessions(view, node));
   const open = new Map<number, readonly NodeId[]>();
   for (const node of primaries) {
-    const versionSlot = view.members[node]?.arm ?? 0;
+    const versionSlot = versionSlotOfMember(view.members[node]);
     open.set(versionSlot, [...(open.get(versionSlot) ?? []), node]);
   }
   for (const [versionSlot, nodes] of open) {
@@ -178,60 +105,4 @@ function drawBy(
 function memberOf(table: RoutingTable, node: NodeId | null, by: 'session' | 'load'): Route {
   const member = node === null ? undefined : table.view.members[node];
   return member === undefined ? { kind: 'none' } : { kind: 'member', member, by };
-}
-
-/** How session ids are found: names as configured, every key that verifies. */
-export interface SessionNames {
-  readonly cookieName: string;
-  /** Lower case; null when ids travel in cookies only. */
-  readonly headerName: string | null;
-  readonly macKeys: readonly SipKey[];
-}
-
-/**
- * The session id of a request, or null. Tries the header, then the first cookie with a valid MAC, which the app's session middleware may
- * have signed too. An invalid id is ignored: it is never ranked, looked up or passed on.
- */
-export const findSession = (
-  headerValue: string | undefined,
-  cookie: string | undefined,
-  names: SessionNames,
-): SessionId | null => findSessions(headerValue, cookie, names)[0] ?? null;
-
-/** All distinct valid ids, those of the cluster's cookie first. A browser has several cookies of one name after a release has changed their domain or path. */
-export function findSessions(
-  headerValue: string | undefined,
-  cookie: string | undefined,
-  names: SessionNames,
-): readonly SessionId[] {
-  const fromHeader = headerValue === undefined ? null : parseSessionId(headerValue.trim(), names.macKeys);
-  if (fromHeader !== null) return [fromHeader];
-  const found: SessionId[] = [];
-  for (const value of readCookie(cookie, names.cookieName)) {
-    const id = parseSessionId(unsigned(value), names.macKeys);
-    if (id !== null && !found.includes(id)) found.push(id);
-  }
-  if (cookie !== undefined) addSignedIds(cookie, names.macKeys, found);
-  return found;
-}
-
-/** The version of an id makes its first character one of these. */
-const signedId = /[E-H][\w-]{39}\.(?=[\w+/%-]{16})/y;
-
-/**
- * The middleware of an unchanged app names its cookie as it likes, and writes the id, a dot and its own signature. So these ids are found
- * by their MAC under any name, also before the app has loaded its middleware.
- */
-function addSignedIds(cookie: string, macKeys: readonly SipKey[], found: SessionId[]): void {
-  const paired = parseSessionId(keyOfSignedPair(cookie) ?? '', macKeys);
-  if (paired !== null && !found.includes(paired)) found.push(paired);
-  let checks = 0;
-  for (let dot = cookie.indexOf('.', sessionIdCharacters); dot !== -1; dot = cookie.indexOf('.', dot + 1)) {
-    signedId.lastIndex = dot - sessionIdCharacters;
-    if (!signedId.test(cookie)) continue;
-    const id = parseSessionId(cookie.slice(dot - sessionIdCharacters, dot), macKeys);
-    if (id !== null && !found.includes(id)) found.push(id);
-    checks += 1;
-    if (checks === cookieValuesMax) return;
-  }
 }

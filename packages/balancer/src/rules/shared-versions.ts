@@ -8,13 +8,15 @@ export interface OwnVersions {
   hasShare(versionSlot: number): boolean;
 }
 
+/** The version slot that a user's cookie stands for. `not-here`: the cookie names a version that this machine lacks. */
+export type CookieVersion = number | 'no-cookie' | 'not-here';
+
 export interface SharedSessionFacts {
   /** The version slot in the session id. */
   readonly created: number;
   /** The version slot that serves the session here. */
   readonly served: number;
-  /** That of the user's cookie: null if this machine lacks the version, undefined without a cookie. */
-  readonly shown: number | null | undefined;
+  readonly inCookie: CookieVersion;
   /** A page load or an operator has placed the user on this machine. */
   readonly isPinned: boolean;
   readonly isInPage: boolean;
@@ -25,15 +27,20 @@ export interface SharedSessionFacts {
  * machine may mean anything here. The cookie names the version itself.
  */
 export function decideSharedVersion(versions: OwnVersions, facts: SharedSessionFacts): number | null {
-  const { created, served, shown, isPinned, isInPage } = facts;
-  if (shown === undefined || shown === served) return null;
+  const { created, served, inCookie, isPinned, isInPage } = facts;
+  // Nothing says that the session is at the wrong version.
+  if (inCookie === 'no-cookie' || inCookie === served) return null;
   const usual = versions.usualVersionSlot;
-  // The page was loaded at another machine.
-  if (isInPage && shown === usual && versions.isKept(served)) return usual;
+  // The page was loaded at another machine, so it no longer needs the kept version.
+  if (isInPage && inCookie === usual && versions.isKept(served)) return usual;
   // A request that was under way during a page load must not take its user back.
   if (isPinned) return null;
-  if (shown !== null && versions.isCanary(shown) && versions.hasShare(shown) && created >= firstCanarySlot)
-    return shown;
-  if (isInPage && shown !== null && versions.isKept(shown)) return shown;
+  if (inCookie !== 'not-here') {
+    // The session began in this canary at another machine, which has given it another version slot.
+    if (versions.isCanary(inCookie) && versions.hasShare(inCookie) && created >= firstCanarySlot) return inCookie;
+    // A request of an old page needs the version that has served the page.
+    if (isInPage && versions.isKept(inCookie)) return inCookie;
+  }
+  // The cookie does not name this canary, so the id has its version slot only by chance.
   return versions.isCanary(served) ? usual : null;
 }

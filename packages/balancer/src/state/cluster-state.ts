@@ -28,7 +28,8 @@ import { createTrustedProxies, type TrustedProxies } from '../http/addresses.ts'
 import type { ProxyTrust } from '../http/forwarded.ts';
 import { SitePages } from '../http/page.ts';
 import { deathsKept, waitersMax } from '../limits/limits.ts';
-import { planRoutes, type RoutingTable, type SessionNames } from '../rules/route.ts';
+import type { SessionNames } from '../rules/find-session.ts';
+import { planRoutes, type RoutingTable } from '../rules/route.ts';
 
 /** The welcome, with some of its values parsed for use. */
 export interface BalancerSettings

@@ -6,7 +6,7 @@ interface ReadyWorker {
   readonly node: NodeId;
   readonly incarnation: number;
   /** 0 when absent. */
-  readonly arm?: number;
+  readonly versionSlot?: number;
 }
 
 /** What the supervisor saw, or what the operator wants. */

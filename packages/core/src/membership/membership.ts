@@ -156,7 +156,7 @@ export class Membership {
     this.#givenUp.delete(node);
     // The operator drained or removed the node while it was starting.
     if (!this.#isWanted(node)) return [{ kind: 'drained', node, incarnation }];
-    this.#candidates.set(node, candidateOf(event));
+    this.#candidates.set(node, candidateOf(incarnation, event.versionSlot));
     this.#firstReadyAt ??= nowMs;
     return this.#move(nowMs);
   }
@@ -215,7 +215,7 @@ export class Membership {
     if (member === undefined || !this.#isWanted(id)) return;
     const address = formatAddress(member);
     if (this.#drained.has(address) || this.#ending.has(address)) return;
-    this.#candidates.set(id, candidateOf(member));
+    this.#candidates.set(id, candidateOf(member.incarnation, member.arm));
   }
 
   /** Publishes the next join, drain or placement change that is due. */
@@ -412,7 +412,7 @@ export class Membership {
   }
 }
 
-const candidateOf = ({ incarnation, arm: versionSlot }: JoinCandidate): JoinCandidate => ({
+const candidateOf = (incarnation: number, versionSlot: number | undefined): JoinCandidate => ({
   incarnation,
   ...(versionSlot !== undefined && { arm: versionSlot }),
 });

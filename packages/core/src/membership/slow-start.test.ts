@@ -163,7 +163,7 @@ describe('a deploy', () => {
     const membership = settledWith([n1, n2]);
     makeBusy(membership);
     membership.step({ kind: 'want', nodes: [n1, n2, n3, n4] }, 0);
-    for (const node of [n3, n4]) membership.step({ ...ready(node), arm: 1 }, 0);
+    for (const node of [n3, n4]) membership.step({ ...ready(node), versionSlot: 1 }, 0);
     expect(told(reportAll(membership))).toEqual(['settled']);
     membership.step(shiftTo(0, 1, shiftBuckets), 0);
     return membership;

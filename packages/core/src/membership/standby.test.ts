@@ -12,7 +12,7 @@ function prepared(): Membership {
   const membership = settledWith([n1]);
   membership.step({ kind: 'want', nodes: [n1, n2] }, 0);
   membership.step(standby([n2]), 0);
-  expect(told(membership.step({ ...ready(n2), arm: 1 }, 0))).toEqual([]);
+  expect(told(membership.step({ ...ready(n2), versionSlot: 1 }, 0))).toEqual([]);
   return membership;
 }
 

@@ -4,14 +4,7 @@ import { sipKey } from '../base/siphash.ts';
 import { createRank, isOpenIn, placementRingOf, rankIn } from './rank.ts';
 import { formatSessionId, shiftBucketOf, versionSlotOf } from './session-id.ts';
 import type { View } from './view.ts';
-import {
-  changedFamilies,
-  defaultPlacementRules,
-  familyOf,
-  type PlacementOverride,
-  type PlacementRules,
-  shiftBuckets,
-} from './view.ts';
+import { defaultPlacementRules, familyOf, type PlacementOverride, type PlacementRules, shiftBuckets } from './view.ts';
 
 const key = sipKey(new Uint8Array(16).fill(7));
 const rank = createRank(key);
@@ -93,19 +86,5 @@ describe('placement with versions', () => {
     expect(isOpen(0)).toEqual([true, true]);
     expect(isOpen(shiftBuckets / 2)).toEqual([true, true]);
     expect(isOpen(shiftBuckets)).toEqual([false, true]);
-  });
-});
-
-describe('the difference of two placements', () => {
-  test('names the users who move when only overrides differ', () => {
-    const [a, b, c] = idsOf(0);
-    if (a === undefined || b === undefined || c === undefined) throw new Error('no ids');
-    const before = { ...defaultPlacementRules, exceptions: [exception(a, 1, null), exception(b, 1, null)] };
-    const after = {
-      ...defaultPlacementRules,
-      exceptions: [{ ...exception(b, 1, null), since: 5 }, exception(c, 0, nodeIdAt(2))],
-    };
-    expect(changedFamilies(before, after)).toEqual(new Set([familyOf(a), familyOf(c)]));
-    expect(changedFamilies(before, { ...after, weights: { n1: 2 } })).toBeNull();
   });
 });

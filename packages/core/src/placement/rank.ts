@@ -9,6 +9,7 @@ import {
   type SessionFamily,
   shiftBuckets,
   type View,
+  versionSlotOfMember,
   type Weights,
 } from './view.ts';
 
@@ -213,10 +214,11 @@ export function createPlacementRank(key: SipKey): PlacementRank {
 
 /** Ranks the placement bytes of session ids. Without the cluster's key, an attacker cannot aim an id at a node. */
 export function createRank(key: SipKey): Rank {
+  const rank = createPlacementRank(key);
   const placement = new Uint8Array(placementBytes);
   return (id, set, weights, top) => {
     readPlacement(id, placement);
-    return rankHash(sipHash(key, placement), set, weights, top);
+    return rank(placement, set, weights, top);
   };
 }
 
@@ -266,7 +268,7 @@ function layOut(view: View): PlacementRing {
   const rules = effectiveRulesOf(view);
   // Ranking caches its work for each array, and does not have to check a frozen one for changes.
   const ring = Object.freeze([...view.ring]);
-  const versionSlots = new Map(ring.map((node) => [node, view.members[node]?.arm ?? 0]));
+  const versionSlots = new Map(ring.map((node) => [node, versionSlotOfMember(view.members[node])]));
   const isPlain = new Set(versionSlots.values()).size <= 1 && rules.exceptions.length === 0;
   const exceptions = new Map(rules.exceptions.map((exception) => [exception.family, exception]));
   return { ring, rules, versionSlots, exceptions, groups: new Map(), isPlain };

@@ -15,6 +15,8 @@ export interface Member {
   readonly arm?: number;
 }
 
+export const versionSlotOfMember = (member: Member | undefined): number => member?.arm ?? 0;
+
 /**
  * A frozen, numbered list of members. Only the supervisor makes one; it is on disk before anyone sees it.
  * Same number with different content is a fatal error.
@@ -46,7 +48,8 @@ export function withUniformShape(view: View): View {
   const { term, number, ring, homing, slowStart, leaving, copies, keyId, hashVersion } = view;
   // An object without a prototype is a hash table, whatever its keys.
   const members: Record<string, unknown> = Object.create(null);
-  for (const { id, incarnation, arm } of Object.values(view.members)) members[id] = { id, incarnation, arm };
+  for (const { id, incarnation, arm: versionSlot } of Object.values(view.members))
+    members[id] = { id, incarnation, arm: versionSlot };
   return { term, number, ring, homing, slowStart, leaving, members, copies, keyId, hashVersion } as View;
 }
 
@@ -163,19 +166,4 @@ export function differsOnlyInOverrides(earlier: View, later: View): boolean {
       { ...homing, exceptions: [] },
     ]);
   return rest(earlier) === rest(later);
-}
-
-/** The families whose override was added, changed or removed; null if other rules differ too. */
-export function changedFamilies(a: PlacementRules, b: PlacementRules): ReadonlySet<SessionFamily> | null {
-  if (a === b) return new Set();
-  if (!isSamePlacementRules({ ...a, exceptions: [] }, { ...b, exceptions: [] })) return null;
-  const spell = ({ arm: versionSlot, node }: PlacementOverride): string => `${versionSlot} ${node}`;
-  const before = new Map(a.exceptions.map((exception) => [exception.family, spell(exception)]));
-  const changed = new Set<SessionFamily>();
-  for (const exception of b.exceptions) {
-    if (before.get(exception.family) !== spell(exception)) changed.add(exception.family);
-    before.delete(exception.family);
-  }
-  for (const family of before.keys()) changed.add(family);
-  return changed;
 }

@@ -1,9 +1,40 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checkHistory, type HistoryEntry, type SessionHistory } from './history.ts';
-import type { AnomalyKind } from './model.ts';
+import { endOperation, type HistoryEntry } from './history.ts';
+import { Linearizer } from './linearizer.ts';
+import type { Anomaly, AnomalyKind } from './model.ts';
 import { applyOperation, formatState, listMax, type ModelState, type Operation } from './model.ts';
+
+/** All requests of one session, which began as `initial` (null: not there). */
+interface SessionHistory {
+  readonly initial: ModelState;
+  readonly entries: readonly HistoryEntry[];
+}
+
+/** Returns the anomalies of a session's history, in the order of the responses. */
+function checkHistory({ initial, entries }: SessionHistory): readonly Anomaly[] {
+  const linearizer = new Linearizer(initial);
+  const numbers = new Map<HistoryEntry, number>();
+  const anomalies: Anomaly[] = [];
+  // At equal times invocations sort first. Overlap allows more orders, so a tie never causes a false alarm.
+  const moments = entries
+    .flatMap((entry) => [
+      { at: entry.invokedAt, order: 0, entry },
+      { at: entry.endedAt, order: 1, entry },
+    ])
+    .sort((a, b) => a.at - b.at || a.order - b.order);
+  for (const { order, entry } of moments) {
+    if (order === 0) {
+      numbers.set(entry, linearizer.invoke(entry.operation));
+      continue;
+    }
+    const id = numbers.get(entry);
+    const anomaly = id === undefined ? null : endOperation(linearizer, id, entry.ending);
+    if (anomaly !== null) anomalies.push(anomaly);
+  }
+  return anomalies;
+}
 
 const folder = new URL('./histories/', import.meta.url);
 const stored = (kind: 'good' | 'bad'): readonly (readonly [string, SessionHistory])[] =>

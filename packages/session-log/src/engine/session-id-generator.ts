@@ -12,6 +12,7 @@ import {
   type SipKey,
   type View,
   versionSlotOf,
+  versionSlotOfMember,
 } from '@limpet/core';
 
 /** With n nodes, n draws are expected. The limit is reached only if this node can never rank first. */
@@ -56,7 +57,7 @@ export function createSessionIdGenerator(
   return (sibling) =>
     formatSessionId(
       {
-        versionSlot: sibling === null ? (view()?.members[node]?.arm ?? 0) : versionSlotOf(sibling),
+        versionSlot: sibling === null ? versionSlotOfMember(view()?.members[node]) : versionSlotOf(sibling),
         placement: sibling === null ? drawPlacement() : placementOf(sibling),
         random: fill(new Uint8Array(randomBytes)),
       },

@@ -62,6 +62,12 @@ export function warnUncaught({ code, message, stack = '' }: LimpetError): void {
 /** How long the rest of a request is read after Limpet has responded to it. */
 const unreadMs = 1_000;
 
+/** Discards the rest of a request, and then calls `close`. Closing at once would reset the connection, and the response might be lost. */
+export function closeAfterUnread(request: IncomingMessage, close: () => void): void {
+  request.resume();
+  setTimeout(close, unreadMs).unref();
+}
+
 const outcomes: ReadonlySet<string> = new Set<Outcome>(['gone', 'overtaken', 'too-large', 'full']);
 
 /**
@@ -81,7 +87,5 @@ function refuseAlone(res: ServerResponse, { kind }: SessionRefusal, status: numb
   const outcome = outcomes.has(kind) ? `${outcomeHeader}: ${kind}\r\n` : '';
   const lines = `${outcome}content-length: 0\r\nconnection: close\r\n`;
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${lines}\r\n`);
-  // Closing with part of the request unread resets the connection, and the client might never read the response.
-  res.req.resume();
-  setTimeout(() => socket.destroy(), unreadMs).unref();
+  closeAfterUnread(res.req, () => socket.destroy());
 }

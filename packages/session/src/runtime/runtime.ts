@@ -74,8 +74,7 @@ export interface WorkerRequestContext {
   refuse?(refusal: SessionRefusal | Promise<SessionRefusal>): void;
 }
 
-/** Receives a message from another node's app. */
-/** `asker`: present if the sender awaits a reply, and names it for `reply`. */
+/** Receives a message from another node's app. `asker`: present if the sender awaits a reply, and names it for `reply`. */
 export type PeerListener = (message: unknown, asker?: string) => void;
 
 /** Messages between the apps of a cluster's nodes: at most once, in order from each sender. */

@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { attempt } from '@limpet/core';
 
 /**
  * Replaces a file so that a reader, or a crash in the middle, meets the old content or the new, never a part.
@@ -40,15 +41,6 @@ export async function syncTree(path: string): Promise<void> {
   for (const name of [...readdirSync(path, { recursive: true, encoding: 'utf8' }), '.']) {
     const file = await open(join(path, name), 'r');
     await file.sync().finally(() => file.close());
-  }
-}
-
-/** The result of `act`, or `otherwise` if it throws. */
-export function attempt<T, Otherwise>(act: () => T, otherwise: Otherwise): T | Otherwise {
-  try {
-    return act();
-  } catch {
-    return otherwise;
   }
 }
 

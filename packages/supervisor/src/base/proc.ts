@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { attempt, namesIn, readText } from './files.ts';
+import { attempt } from '@limpet/core';
+import { namesIn, readText } from './files.ts';
 
 /** The fields of /proc/<pid>/stat that are used (proc(5)). */
 export interface ProcStat {

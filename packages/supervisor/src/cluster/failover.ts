@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration } from '@limpet/config';
-import { type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
+import { attempt, type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
-import { attempt } from '../base/files.ts';
 import { within } from '../base/waiting.ts';
 import {
   classifyCause,

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { Config } from '@limpet/config';
 import { trustOf } from '@limpet/transport';
 import { badCommand, type OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -18,6 +19,14 @@ import { welcomeBalancers } from './welcome.ts';
 
 /** How often a reload checks whether the rolling restart is complete. */
 const restartCheckMs = 250;
+
+/**
+ * All parts of the supervisor hold the same `options` and `keys`, and read a field when they need it, so a change in place reaches them
+ * all. The fields are readonly because no other code may change them.
+ */
+function changeShared<Shared extends Config | Keys>(shared: Shared, changes: Partial<Shared>): void {
+  Object.assign(shared, changes);
+}
 
 /**
  * Reads the configuration again, applies it, and returns the differences. No connection is closed for it and no process killed. Options
@@ -51,14 +60,16 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   // A new password for the same repository applies now. Another repository needs a full stop.
   const store = String(given.store) === String(options.store) ? given.store : options.store;
   const app = given.app && { ...given.app, firstRelease: options.app?.firstRelease ?? options.app?.release };
-  // Only this file mutates the shared options object.
-  Object.assign(
-    options,
-    { ...keepAgreed(given, before), app, store, secretFile: options.secretFile, nodes: given.nodes },
-    kept,
-  );
+  changeShared(options, {
+    ...keepAgreed(given, before),
+    app,
+    store,
+    secretFile: options.secretFile,
+    nodes: given.nodes,
+    ...kept,
+  });
   const isNewSigner = takesSecrets && !maySign(cluster, givenKeys.macKeys[0]);
-  if (takesSecrets) Object.assign(keys, { macKeys: isNewSigner ? joined(keys, givenKeys) : givenKeys.macKeys });
+  if (takesSecrets) changeShared(keys, { macKeys: isNewSigner ? joined(keys, givenKeys) : givenKeys.macKeys });
   cluster.inEffect = recordOptions(options, keys);
   writeOptions(run.options, cluster.inEffect, cluster.warn);
   cluster.upstreams.applyPools();
@@ -88,12 +99,12 @@ export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: b
   );
   const { app } = options;
   if (!given?.app || app === null) return begin();
-  Object.assign(options, { app: { ...app, env: given.app.env } });
+  changeShared(options, { app: { ...app, env: given.app.env } });
   let result: T;
   try {
     result = begin();
   } catch (error) {
-    Object.assign(options, { app });
+    changeShared(options, { app });
     throw error;
   }
   if (!isDeepStrictEqual(app.env, given.app.env))

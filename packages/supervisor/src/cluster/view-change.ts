@@ -79,7 +79,7 @@ export function joinWorker(cluster: ClusterContext, worker: WorkerProcess): void
   }
   cluster.emit({ kind: 'node-ready', node: slot.id, incarnation, notes: worker.ports });
   cluster.health.step(ready);
-  stepMembership(cluster, { ...ready, arm: versionAt(cluster.desired.now, slot.id).arm });
+  stepMembership(cluster, { ...ready, versionSlot: versionAt(cluster.desired.now, slot.id).arm });
   cluster.workers.advance();
 }
 

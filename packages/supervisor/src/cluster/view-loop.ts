@@ -57,12 +57,12 @@ export class ViewLoop {
     return this.view?.ring ?? [];
   }
 
-  /** Every member has taken over its sessions in the present view. */
   /** Whether so many requests come that a new worker gets its users in steps. */
   get isBusy(): boolean {
     return this.#membership?.isBusy(performance.now()) ?? false;
   }
 
+  /** Every member has taken over its sessions in the present view. */
   get settled(): boolean {
     return this.#settled !== null || this.#options.wanted.length === 0;
   }

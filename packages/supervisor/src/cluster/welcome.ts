@@ -84,7 +84,7 @@ function planVersions({ options, desired, sessionLog }: ClusterContext): Version
     header: options.versionHeader,
     cookie: options.versionCookie,
     shares: Object.fromEntries(open.map(({ name, share }) => [name, share])),
-    versionSlots: Object.fromEntries(open.map(({ name, arm }) => [name, arm])),
+    versionSlots: Object.fromEntries(open.map(({ name, arm: versionSlot }) => [name, versionSlot])),
     ...(kept.length > 0 && { kept }),
     ...(builds.length > 0 && { builds: Object.fromEntries(builds) }),
   };

@@ -135,7 +135,7 @@ function withAll(view: View, { nodes, versions }: WhyParts): View {
 
 function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions']): PlacementReason | null {
   const nameOf = (wanted: number): string =>
-    versions.find(({ arm }) => arm === wanted)?.name ?? 'a version that is gone';
+    versions.find((version) => version.arm === wanted)?.name ?? 'a version that is gone';
   const exception = homing?.exceptions.find(({ family }) => family === familyOf(id));
   if (exception !== undefined) {
     return { kind: 'put', place: exception.node ?? nameOf(exception.arm), since: exception.since };

@@ -1,8 +1,8 @@
 import { rmSync } from 'node:fs';
 import type { Config } from '@limpet/config';
-import { type AppSessions, type LimitRefusal, Repository, worstOf } from '@limpet/core';
+import { type AppSessions, attempt, type LimitRefusal, Repository, worstOf } from '@limpet/core';
 import type { WorkerStats } from '../base/control-server.ts';
-import { attempt, readJson, replaceFile } from '../base/files.ts';
+import { readJson, replaceFile } from '../base/files.ts';
 
 const otherSecrets: AppSessions = {
   keptIn: 'memory',

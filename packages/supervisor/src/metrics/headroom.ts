@@ -1,4 +1,5 @@
 import type { NodeId, View } from '@limpet/core';
+import { versionSlotOfMember } from '@limpet/core';
 import type { Headroom, Load, Pair, Tight } from '../base/api-types.ts';
 
 /** Only this many of the busiest survivors are listed. */
@@ -60,7 +61,7 @@ export function estimatePairs(
   nodes: readonly { readonly id: string; readonly sessions: { readonly primary: number } }[],
 ): readonly Pair[] {
   if (view === null || view.copies < 2) return [];
-  const versionSlotOf = (node: string): number => view.members[node]?.arm ?? 0;
+  const versionSlotOf = (node: string): number => versionSlotOfMember(view.members[node]);
   const weightOf = (node: NodeId): number => view.homing?.weights[node] ?? 1;
   return nodes.flatMap(({ id: primary, sessions }) => {
     if (sessions.primary === 0) return [];

@@ -3,7 +3,8 @@
 import { lstatSync, readlinkSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
-import { attempt, namesIn } from '../base/files.ts';
+import { attempt } from '@limpet/core';
+import { namesIn } from '../base/files.ts';
 
 export type Activity = 'snapshot' | 'debugger open' | 'debugger attached';
 

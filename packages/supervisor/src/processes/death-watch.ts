@@ -1,9 +1,8 @@
 import { closeSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { type Death, parseRequestId, type RequestId } from '@limpet/core';
+import { attempt, type Death, parseRequestId, type RequestId } from '@limpet/core';
 import { type Pace, processPace } from '@limpet/transport';
-import { attempt } from '../base/files.ts';
 import { isDead, isGone, type ProcStat, parseProcStat } from '../base/proc.ts';
 
 /**

@@ -2,8 +2,8 @@
 
 import { existsSync, readlinkSync } from 'node:fs';
 import { basename, relative } from 'node:path';
-import { printable } from '@limpet/core';
-import { attempt, namesIn, readText } from '../base/files.ts';
+import { attempt, printable } from '@limpet/core';
+import { namesIn, readText } from '../base/files.ts';
 import { allPids, parseSessionOf, sendSignal, startTimeOf } from '../base/proc.ts';
 import { identityOf } from '../run-directory/find-orphans.ts';
 import type { ProcessEntry } from '../run-directory/process-table.ts';

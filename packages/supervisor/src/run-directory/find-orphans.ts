@@ -1,4 +1,5 @@
-import { attempt, readText } from '../base/files.ts';
+import { attempt } from '@limpet/core';
+import { readText } from '../base/files.ts';
 import { allPids, isDead, readProcStat } from '../base/proc.ts';
 import { isRole, type PreviousProcessTable, type ProcessEntry, readTable } from './process-table.ts';
 import { isCopy, type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';

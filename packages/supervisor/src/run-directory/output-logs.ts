@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { attempt } from '../base/files.ts';
+import { attempt } from '@limpet/core';
 import { LineReader } from './line-reader.ts';
 import { readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';

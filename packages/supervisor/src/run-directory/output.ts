@@ -10,8 +10,9 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
+import { attempt } from '@limpet/core';
 import { type Pace, processPace, writeLog } from '@limpet/transport';
-import { attempt, freeBytesAt } from '../base/files.ts';
+import { freeBytesAt } from '../base/files.ts';
 import { whilePaused } from '../base/proc.ts';
 import { LineReader } from './line-reader.ts';
 import { OutputTimeIndex } from './output-times.ts';

@@ -34,7 +34,7 @@ export interface RunDirectory {
   /** Names the folder of the session log. */
   readonly sessionLog: string;
   /** Names the Redis that the cluster has used last. */
-  readonly formerStore: string;
+  readonly lastRepository: string;
   /** The options of the running processes. */
   readonly options: string;
   readonly desiredState: string;
@@ -83,7 +83,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     cluster: at('cluster.json'),
     saved: at('sessions'),
     sessionLog: at('session-log.json'),
-    formerStore: at('former-store.json'),
+    lastRepository: at('former-store.json'),
     options: at('options.json'),
     desiredState: at('wishes.json'),
     drains: at('drains.json'),

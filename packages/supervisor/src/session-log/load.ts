@@ -19,7 +19,7 @@ import { reasonOf, syncFolder, syncTree } from '../base/files.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import type { Keys } from '../settings/keys.ts';
 import { CurrentLog } from './current-log.ts';
-import { type FormerStore, readFormerStore, writeFormerStore } from './former-store.ts';
+import { type LastRepository, readLastRepository, writeLastRepository } from './last-repository.ts';
 import {
   type LogFolder,
   logsIn,
@@ -86,11 +86,11 @@ const [toRedisMs, fromRedisMs] = [10_000, 3_000];
 async function moveToRedis(repository: Repository, source: LoadSource, parts: LoadParts): Promise<void> {
   const { options, run, keys, signal } = parts;
   const begin = performance.now();
-  const former = readFormerStore(run.formerStore, keys.macKeys);
-  const isLogNewer = source.files.length > 0 || former?.newestIn === 'log';
-  let copies = isLogNewer && String(former?.repository) === String(repository) ? (former?.copies ?? {}) : {};
-  const record = (newestIn: FormerStore['newestIn'], carried: readonly string[] = []): void =>
-    recordFormerStore(parts, { repository, newestIn, copies, carried });
+  const last = readLastRepository(run.lastRepository, keys.macKeys);
+  const isLogNewer = source.files.length > 0 || last?.newestIn === 'log';
+  let copies = isLogNewer && String(last?.repository) === String(repository) ? (last?.copies ?? {}) : {};
+  const record = (newestIn: LastRepository['newestIn'], carried: readonly string[] = []): void =>
+    recordLastRepository(parts, { repository, newestIn, copies, carried });
   if (source.files.length + Object.keys(copies).length > 0) {
     const draft = join(run.saved, `saved-${randomBytes(8).toString('hex')}.part`);
     const aheadMs = source.files[0]?.aheadMs ?? 0;
@@ -126,13 +126,13 @@ async function copyOrReturn(
   parts: LoadParts,
 ): Promise<LoadSummary> {
   const { options, run, keys, emit, signal } = parts;
-  const former = readFormerStore(run.formerStore, keys.macKeys);
-  if (former?.newestIn !== 'repository') return await copy(source, to, filter, signal);
-  const { repository } = former;
-  const record = (newestIn: FormerStore['newestIn'], copies: FormerStore['copies']): void =>
-    recordFormerStore(parts, { repository, newestIn, copies });
+  const last = readLastRepository(run.lastRepository, keys.macKeys);
+  if (last?.newestIn !== 'repository') return await copy(source, to, filter, signal);
+  const { repository } = last;
+  const record = (newestIn: LastRepository['newestIn'], copies: LastRepository['copies']): void =>
+    recordLastRepository(parts, { repository, newestIn, copies });
   if (source.left !== null || source.files.length > 0 || !options.keepSessions) {
-    record('log', source.left !== null || source.files.length > 0 ? former.copies : {});
+    record('log', source.left !== null || source.files.length > 0 ? last.copies : {});
     return await copy(source, to, filter, signal);
   }
   try {
@@ -162,7 +162,7 @@ async function copyOrReturn(
 }
 
 async function findSource({ options, run, keys, newest, emit }: LoadParts): Promise<LoadSource> {
-  const carried = readFormerStore(run.formerStore, keys.macKeys)?.carried ?? [];
+  const carried = readLastRepository(run.lastRepository, keys.macKeys)?.carried ?? [];
   const outdated = carried.filter((name) => inspectSaved(join(run.saved, name), newest).kind === 'old');
   if (outdated.length > 0) removeSavedFiles(run.saved, outdated);
   const current = readCurrent(run);
@@ -250,9 +250,9 @@ const runDirectoryError = ({ path }: RunDirectory, cause: unknown): LimpetError 
 const isOfRunDirectory = (error: unknown): boolean =>
   error instanceof LimpetError && error.code === 'LIMPET_RUN_DIRECTORY';
 
-function recordFormerStore({ run, keys }: LoadParts, former: Parameters<typeof writeFormerStore>[1]): void {
+function recordLastRepository({ run, keys }: LoadParts, last: LastRepository): void {
   try {
-    writeFormerStore(run.formerStore, former, keys.macKeys);
+    writeLastRepository(run.lastRepository, last, keys.macKeys);
   } catch (error) {
     throw runDirectoryError(run, error);
   }

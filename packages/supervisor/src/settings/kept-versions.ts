@@ -30,7 +30,7 @@ export function successorsOf(versions: Versions): Readonly<Record<number, number
 export function keepMain(versions: Versions, to: AppVersion, untilMs: number): Versions {
   const [main, ...others] = versions;
   const taken = new Set([
-    ...versions.map(({ arm }) => arm),
+    ...versions.map((version) => version.arm),
     ...keptOf(versions).flatMap(({ kept }) => kept?.arms ?? []),
   ]);
   const versionSlots = Array.from({ length: versionsMax }, (_, versionSlot) => versionSlot).filter(
@@ -60,7 +60,7 @@ export function settlePins(
 ): readonly PlacementOverride[] {
   const [{ arm: main }] = versions;
   const successors = successorsOf(versions);
-  const kept = keptOf(versions).map(({ arm }) => arm);
+  const kept = keptOf(versions).map((version) => version.arm);
   const sides = versions
     .slice(1)
     .flatMap((one) => (one.kept === undefined && one.arm !== endedVersionSlot ? [one.arm] : []));

@@ -99,7 +99,7 @@ export function nextVersionSlot(
   count: number,
   isPreferred: (versionSlot: number) => boolean = () => true,
 ): number {
-  const taken = new Set(versions.map(({ arm }) => arm));
+  const taken = new Set(versions.map((version) => version.arm));
   const free = Array.from({ length: count }, (_, step) => (last + 1 + step) % count).filter((one) => !taken.has(one));
   const next = free.find(isPreferred) ?? free[0];
   if (next === undefined) throw new Error('broken invariant: there are more versions than version slots');

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { type RequestId, unreachable, type WorkerVerdict } from '@limpet/core';
 import {
+  closeAfterUnread,
   type Participant,
   type SessionRefusal,
   type Verdict,
@@ -70,9 +71,6 @@ export function decideRelease(verdict: Verdict, isOut: boolean): ReleaseDecision
 
 /** Larger responses are not stored for a retry. */
 const responseBytesMax = 64 * 1024;
-
-/** How long the rest of a request is read after Limpet has responded to it. */
-const unreadMs = 1_000;
 
 /** Shared by all held responses of this process. */
 const deadlines = new Deadlines();
@@ -199,7 +197,6 @@ export class Gate {
     else decide(refusal);
   }
 
-  /** Closing with part of the request unread resets the connection, and the balancer might never read the response. */
   #closeAfter(request: IncomingMessage | undefined): void {
     const close = (): void => void this.#socket.destroy();
     if (request === undefined || request.complete) {
@@ -207,8 +204,7 @@ export class Gate {
       return;
     }
     request.once('end', close);
-    request.resume();
-    setTimeout(close, unreadMs).unref();
+    closeAfterUnread(request, close);
   }
 
   /**

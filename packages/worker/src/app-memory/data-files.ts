@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { resolve } from 'node:path';
+import { attempt } from '@limpet/core';
 import { observeCalls } from './loaded-packages.ts';
 
 // Saved before they are wrapped, so that a search does not count as the app's use of a file.
@@ -80,14 +81,6 @@ export function searchDataFiles(
     if (bytes === null || isOpaque) isComplete = false;
   }
   return isComplete ? 'absent' : 'unknown';
-}
-
-function attempt<Result>(work: () => Result, otherwise: Result): Result {
-  try {
-    return work();
-  } catch {
-    return otherwise;
-  }
 }
 
 /** The descriptors of regular files, by path. Empty where there is no /proc. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PortNotices } from './readiness.ts';
+import { PortNotices } from './port-notices.ts';
 
 test('keeps the latest hundred notices while the app opens port after port', () => {
   const notes = new PortNotices();

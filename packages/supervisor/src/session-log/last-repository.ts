@@ -1,10 +1,10 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { Repository } from '@limpet/core';
+import { attempt, Repository } from '@limpet/core';
 import type { RepositoryCopies } from '@limpet/session-log';
-import { attempt, readJson, replaceFile } from '../base/files.ts';
+import { readJson, replaceFile } from '../base/files.ts';
 
 /** The Redis that this run directory has used last, so that a start with or without it finds the sessions. */
-export interface FormerStore {
+export interface LastRepository {
   readonly repository: Repository;
   /** Where the newest state of the sessions is, unless a stop has saved a newer one. */
   readonly newestIn: 'repository' | 'log';
@@ -16,12 +16,13 @@ export interface FormerStore {
 
 const [nonceBytes, tagBytes] = [12, 16];
 
+/** The label is part of the stored format. */
 const cipherKeyOf = (key: Uint8Array): Buffer => createHash('sha256').update('former store').update(key).digest();
 
 /** The URL may have a password, so it is encrypted with the cluster's key. */
-export function writeFormerStore(
+export function writeLastRepository(
   path: string,
-  { repository, ...rest }: FormerStore,
+  { repository, ...rest }: LastRepository,
   keys: readonly Uint8Array[],
 ): void {
   const nonce = randomBytes(nonceBytes);
@@ -32,7 +33,7 @@ export function writeFormerStore(
 }
 
 /** Null if there is none, or none that these keys open. */
-export function readFormerStore(path: string, keys: readonly Uint8Array[]): FormerStore | null {
+export function readLastRepository(path: string, keys: readonly Uint8Array[]): LastRepository | null {
   const { url, newestIn, copies = {}, carried = [] } = Object(readJson(path));
   const sealed = Buffer.from(String(url), 'base64');
   const open = (key: Uint8Array): Repository | string => {
