@@ -5,6 +5,7 @@ import {
   LimpetError,
   parseReplayables,
   parseSessionId,
+  type Rank,
   sipKey,
 } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
@@ -59,9 +60,68 @@ const flushIdleMs = 1_000;
 const graceMs = 300;
 /** The same time if the app is expected to open a better one. */
 const longWaitMs = 10_000;
+const secureCookie = 'auto';
+
+/** What a worker has before it is connected to its supervisor. */
+interface WorkerProcessParts {
+  readonly run: WorkerIdentity;
+  readonly views: ViewFeed;
+  readonly running: RunningRequests;
+  readonly webSockets: WebSockets;
+  readonly endpoint: AppSocketPath;
+  readonly stopper: GracefulStop;
+  readonly tracer: CrashTracer;
+}
+
+interface ConnectedWorker extends WorkerProcessParts {
+  readonly control: ControlClient;
+  readonly findings: SessionFindings;
+  readonly memory: MemoryFindings;
+}
+
+interface WorkerWithStore extends ConnectedWorker {
+  readonly store: WorkerStore;
+  readonly rank: Rank;
+}
+
+/** What is set when the app begins to load, and needed when it is ready. */
+interface AppStart {
+  instance: number;
+  stopYielding(): void;
+}
 
 /** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
 export async function startWorker(run: WorkerIdentity): Promise<void> {
+  prepareProcess(run);
+  const parts = watchProcessEnd(run);
+  hideInstanceFromConfig();
+  const connected = await connect(parts);
+  const worker = { ...connected, ...(await openStore(connected).catch(endAtStoreError)) };
+  const { control, views, running, store, rank, findings } = worker;
+  const { welcome } = control;
+  const site = SiteConnection.of(run, welcome);
+  const peers = new AppPeers(run, views, site);
+  const admission = createRequestHandler(worker);
+  const readsOwnCookie = installRuntime(worker, admission, peers, site);
+  const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
+  stopWhenTold(worker, admission, peers);
+  answerSessionQuestions(worker, readsOwnCookie);
+  standByOnRequest(control, admission);
+  const start: AppStart = { instance: 0, stopYielding: () => {} };
+  const notes = new PortNotices();
+  const { readiness, earlySocket } = reportReadiness(worker, start, notes, () => listener.askedPort);
+  const ownPorts = shareOtherPorts(run, (text) => {
+    announce(notes, text);
+    readiness.repeat();
+  });
+  leaveWhenRefusing(worker, ownPorts, peers);
+  const listener = interceptListen(worker, { admission, readiness, earlySocket, ownPorts, notes });
+  renewSocketsWhenTold(worker, [listener, peers, calls], notes);
+  await awaitTurnToLoad(control, start);
+  prepareLazyFramework();
+}
+
+function prepareProcess(run: WorkerIdentity): void {
   lowerHelperPriority(run.flags);
   // Output normally goes to files, but an operator may use pipes. A closed pipe must not crash the worker.
   process.stdout.on('error', () => {});
@@ -69,6 +129,10 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   tolerateFullDisk();
   refuseSecondCopy();
   for (const warning of findMissingInternals()) process.stderr.write(`${warning}\n`);
+}
+
+/** Prepares the ways in which the process ends: a stop, a signal and a crash. */
+function watchProcessEnd(run: WorkerIdentity): WorkerProcessParts {
   const views = new ViewFeed();
   const running = new RunningRequests();
   const webSockets = new WebSockets();
@@ -87,21 +151,42 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   });
   closeDebuggerAtExit();
   markHeapSnapshots(`${run.sockets}/${run.node}.heapsnapshot`);
-  hideInstanceFromConfig();
+  return { run, views, running, webSockets, endpoint, stopper, tracer };
+}
+
+async function connect(parts: WorkerProcessParts): Promise<ConnectedWorker> {
+  const { run, views, stopper } = parts;
   const orphaned = (): void => void stopper.stopAlone(orphanGraceMs);
   const control = await connectControl(run, views, orphaned).catch(endWithout);
+  const findings = new SessionFindings(control.welcome.cookieName);
+  return { ...parts, control, findings, memory: new MemoryFindings() };
+}
+
+async function openStore(worker: ConnectedWorker): Promise<Pick<WorkerWithStore, 'store' | 'rank'>> {
+  const { run, control, views, running, webSockets, findings, memory } = worker;
   const { welcome } = control;
-  const findings = new SessionFindings(welcome.cookieName);
-  const memory = new MemoryFindings();
-  const { store, rank } = await openStore(run, control, views, running, webSockets, findings, memory).catch((error) => {
-    if (error?.code === 'LIMPET_SESSION_LOG' || error?.code === 'LIMPET_STORE_SETUP') endWithout(error);
-    throw error;
-  });
+  const [rankKey, macKeys] = [sipKey(welcome.rankKey), welcome.macKeys.map(sipKey)];
+  const rank = createRank(rankKey);
+  let reportDone: StoreOptions['done'] = () => {};
+  const options: StoreOptions = {
+    run,
+    welcome,
+    views,
+    generateId: createSessionIdGenerator(run.node, createFirstRankTest(rankKey), macKeys, () => views.current),
+    parse: (text) => parseSessionId(text, macKeys),
+    done: (view, took) => reportDone(view, took),
+  };
+  const { sessionLog } = welcome;
+  const store = sessionLog === undefined ? await openExternalStore(options) : openLogStore(options, sessionLog, rank);
+  reportLoadInSlowStart(views, (message) => control.send(message));
+  reportDone = startReports(control, views, store, running, webSockets, findings, memory);
+  return { store, rank };
+}
+
+function createRequestHandler(worker: WorkerWithStore): AppRequestHandler {
+  const { run, control, views, running, webSockets, store, rank, tracer } = worker;
   const { node, incarnation } = run;
-  const { deadlineMs, cookieName, headerName } = welcome;
-  const secureCookie = 'auto';
-  const site = SiteConnection.of(run, welcome);
-  const peers = new AppPeers(run, views, site);
+  const { deadlineMs, cookieName, replayable } = control.welcome;
   const admission = new AppRequestHandler({
     node,
     incarnation,
@@ -109,7 +194,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     engine: store.engine,
     rank,
     running,
-    replayable: parseReplayables(welcome.replayable),
+    replayable: parseReplayables(replayable),
     deadlineMs,
     lastProcessCookie: store.engine.doubt
       ? new LastProcessCookie({ engine: store.engine, cookieName, secureCookie })
@@ -117,13 +202,24 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     webSockets,
   });
   tracer.watch(admission, views);
+  return admission;
+}
+
+/** Publishes what the app's `session()` and adapters use. Returns a test for whether the app has one that reads Limpet's own cookie. */
+function installRuntime(
+  { run, control: { welcome }, views, store, rank, findings }: WorkerWithStore,
+  admission: AppRequestHandler,
+  peers: AppPeers,
+  site: SiteConnection | null,
+): () => boolean {
+  const { cookieName, headerName } = welcome;
   const placement = new SessionLocator(views, rank);
   let readsOwnCookie = false;
   const runtime: Runtime = {
     contract,
     version,
     path: loadedFrom,
-    node,
+    node: run.node,
     engine: store.engine,
     cookieName,
     headerName,
@@ -145,7 +241,11 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     runDir: run.runDir,
   };
   Object.defineProperty(globalThis, runtimeSymbol, { value: runtime });
-  const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
+  return () => readsOwnCookie;
+}
+
+function stopWhenTold(worker: WorkerWithStore, admission: AppRequestHandler, peers: AppPeers): void {
+  const { control, running, webSockets, stopper, store } = worker;
   stopper.watch(
     admission,
     () => control.connected,
@@ -155,6 +255,21 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   control.onMessage((message) => {
     if (message.kind === 'close-websockets') void webSockets.closeAll(0);
     if (message.kind === 'flush') void flush(store, running, control);
+    if (message.kind === 'stop') {
+      const last = () => Promise.all([message.flushes ? store.flush() : store.leave(), peers.close()]);
+      void stopper.stop(message.graceMs, { ...message, last });
+    }
+  });
+}
+
+/** At a full stop, requests that still run have no client any more, and get a moment to commit. */
+async function flush(store: WorkerStore, running: RunningRequests, control: ControlClient): Promise<void> {
+  await running.idle(flushIdleMs);
+  control.send({ kind: 'flushed', ...(await store.flush()) });
+}
+
+function answerSessionQuestions({ control, store }: WorkerWithStore, readsOwnCookie: () => boolean): void {
+  control.onMessage((message) => {
     if (message.kind === 'heaviest') {
       const { kind, sequence, count } = message;
       void findHeaviest(store.sessions, count)
@@ -169,41 +284,39 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     }
     if (message.kind === 'create') {
       const { sequence, id } = message;
-      void (readsOwnCookie ? createEmptySession(store.engine, id) : Promise.resolve(false))
+      void (readsOwnCookie() ? createEmptySession(store.engine, id) : Promise.resolve(false))
         .catch(() => false)
         .then((isCreated) => control.send({ kind: 'created', sequence, isCreated }));
     }
-    if (message.kind === 'stop') {
-      const last = () => Promise.all([message.flushes ? store.flush() : store.leave(), peers.close()]);
-      void stopper.stop(message.graceMs, { ...message, last });
-    }
   });
-  standByOnRequest(control, admission);
+}
+
+/** Watches what the app keeps in its memory while it loads, and tells the supervisor when it is ready. */
+function reportReadiness(
+  { run, control, stopper, findings, memory }: ConnectedWorker,
+  start: AppStart,
+  notes: PortNotices,
+  askedPort: () => number | null,
+): Pick<ListenParts, 'readiness' | 'earlySocket'> {
+  const { welcome } = control;
   const ownFolders = [run.sockets, welcome.sessionLog?.folder ?? run.sockets];
   // The app may share the client that a store module exports.
   const ownsEarlyConnections = welcome.store.includes('://');
   const findEsModules = watchAppMemory(memory, findings, { ownFolders, ownsEarlyConnections });
-  let stopYielding = (): void => {};
-  const notes = new PortNotices();
-  const announce = (text: string): void => {
-    notes.add(text);
-    print(text);
-  };
   let startMemoryBytes: number | undefined;
-  let startInstance = 0;
   const earlySocket = welcome.readyPath || welcome.waitReady ? new EarlySocket() : null;
   const readiness = new Readiness(welcome.waitReady, () => {
     earlySocket?.close();
     findEsModules();
-    stopYielding();
+    start.stopYielding();
     flushCompileCache();
     startMemoryBytes ??= process.memoryUsage.rss();
     control.send({
       kind: 'ready',
       memoryBytes: startMemoryBytes,
       notes: notes.all,
-      askedPort: listener.askedPort,
-      startInstance,
+      askedPort: askedPort(),
+      startInstance: start.instance,
     });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
@@ -211,21 +324,41 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   control.onWelcome(() => {
     if (!stopper.stopping) readiness.repeat();
   });
-  const ports = {
-    sockets: run.sockets,
-    report(text: string) {
-      announce(text);
-      readiness.repeat();
-    },
-  };
-  const ownPorts = new ExtraPorts(ports);
-  shareDatagramPorts(ports);
+  return { readiness, earlySocket };
+}
+
+/** The app's TCP and UDP ports beside its site. */
+function shareOtherPorts({ sockets }: WorkerIdentity, report: (text: string) => void): ExtraPorts {
+  const ownPorts = new ExtraPorts({ sockets, report });
+  shareDatagramPorts({ sockets, report });
+  return ownPorts;
+}
+
+function leaveWhenRefusing({ control, stopper }: ConnectedWorker, ownPorts: ExtraPorts, peers: AppPeers): void {
   stopper.onRefusing((isOnlyNode) => {
     // Of any other node, the balancers know from the view that it is leaving.
     if (isOnlyNode) control.send({ kind: 'refusing' });
     ownPorts.close();
     peers.leave();
   });
+}
+
+interface ListenParts {
+  readonly admission: AppRequestHandler;
+  readonly readiness: Readiness;
+  /** Null if the app is ready as soon as it listens. */
+  readonly earlySocket: EarlySocket | null;
+  readonly ownPorts: ExtraPorts;
+  readonly notes: PortNotices;
+}
+
+/** Makes the server of the app's site listen on this node's socket. */
+function interceptListen(
+  { run, control, running, endpoint, stopper }: ConnectedWorker,
+  { admission, readiness, earlySocket, ownPorts, notes }: ListenParts,
+): ReturnType<typeof patchListen> {
+  const { node, incarnation } = run;
+  const { welcome } = control;
   const port = readPort(process.env.PORT);
   let isChecking = false;
   const checkReadiness = async (socket: EarlySocket): Promise<void> => {
@@ -249,7 +382,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
       file: welcome.appPortsFile,
       readsPort: appReadsPort,
     }),
-    report: announce,
+    report: (text) => announce(notes, text),
     reportOnce: (subject, text) => new PortMarker(run.sockets, `said-${subject}`).make() && print(text),
     ownPorts,
     configured: startAppReports(control),
@@ -268,65 +401,55 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     },
     refused: ({ code, message }) => control.send({ kind: 'failed', code, message }),
   });
+  return listener;
+}
+
+function renewSocketsWhenTold(
+  { control, stopper }: ConnectedWorker,
+  owners: readonly ({ renew(): Promise<unknown> } | null)[],
+  notes: PortNotices,
+): void {
   control.onMessage((message) => {
     if (message.kind !== 'renew-sockets' || stopper.stopping) return;
-    for (const part of [listener, peers, calls]) {
-      part?.renew().catch((error: unknown) => announce(`a deleted socket of this node cannot be recreated: ${error}`));
+    for (const owner of owners) {
+      owner
+        ?.renew()
+        .catch((error: unknown) => announce(notes, `a deleted socket of this node cannot be recreated: ${error}`));
     }
   });
+}
+
+/** The supervisor decides when each worker loads the app. */
+async function awaitTurnToLoad(control: ControlClient, start: AppStart): Promise<void> {
   // The control link is unreferenced, so without a timer the waiting process would exit.
   const alive = setInterval(() => {}, 60_000);
   const yieldMs = await control.mayRun;
   clearInterval(alive);
-  startInstance = Number(process.env.NODE_APP_INSTANCE);
-  if (yieldMs > 0) stopYielding = yieldWhileLoading(yieldMs);
-  prepareLazyFramework();
+  start.instance = Number(process.env.NODE_APP_INSTANCE);
+  if (yieldMs > 0) start.stopYielding = yieldWhileLoading(yieldMs);
 }
 
 /** Goes to the node's output, next to the app's own line about its port. */
 const print = (text: string): void => void process.stdout.write(`limpet: ${text}\n`);
 
+/** Prints a notice about the app's ports, and keeps it for the supervisor. */
+function announce(notes: PortNotices, text: string): void {
+  notes.add(text);
+  print(text);
+}
+
 const frontOf = (admission: AppRequestHandler, token: string | null, address: string): ServerInterceptor =>
   token === null ? admission : new DrillEndpoint(admission, token, address);
-
-async function openStore(
-  run: WorkerIdentity,
-  control: ControlClient,
-  views: ViewFeed,
-  running: RunningRequests,
-  webSockets: WebSockets,
-  findings: SessionFindings,
-  memory: MemoryFindings,
-) {
-  const { welcome } = control;
-  const [rankKey, macKeys] = [sipKey(welcome.rankKey), welcome.macKeys.map(sipKey)];
-  const rank = createRank(rankKey);
-  let reportDone: StoreOptions['done'] = () => {};
-  const options: StoreOptions = {
-    run,
-    welcome,
-    views,
-    generateId: createSessionIdGenerator(run.node, createFirstRankTest(rankKey), macKeys, () => views.current),
-    parse: (text) => parseSessionId(text, macKeys),
-    done: (view, took) => reportDone(view, took),
-  };
-  const { sessionLog } = welcome;
-  const store = sessionLog === undefined ? await openExternalStore(options) : openLogStore(options, sessionLog, rank);
-  reportLoadInSlowStart(views, (message) => control.send(message));
-  reportDone = startReports(control, views, store, running, webSockets, findings, memory);
-  return { store, rank };
-}
-
-/** At a full stop, requests that still run have no client any more, and get a moment to commit. */
-async function flush(store: WorkerStore, running: RunningRequests, control: ControlClient): Promise<void> {
-  await running.idle(flushIdleMs);
-  control.send({ kind: 'flushed', ...(await store.flush()) });
-}
 
 function refuseSecondCopy(): void {
   const present: unknown = Reflect.get(globalThis, runtimeSymbol);
   if (present === undefined) return;
   throw new LimpetError('LIMPET_TWO_COPIES', { runtime: (present as Runtime).path, app: loadedFrom });
+}
+
+function endAtStoreError(error: { readonly code?: string } | undefined): never {
+  if (error?.code === 'LIMPET_SESSION_LOG' || error?.code === 'LIMPET_STORE_SETUP') endWithout(error);
+  throw error;
 }
 
 function endWithout(error: unknown): never {
