@@ -9,6 +9,8 @@ test.each(['auto', 'careful'])(
     const cluster = await startCluster({ nodes: 2, flags: ['--lane', lane, '--hang-kill', '0'] });
     const user = new Client(cluster.url);
     const node = String((await user.post('/api/counter')).json().node);
+    // Each POST needs a connection that the worker has accepted. Otherwise it would wait in the balancer.
+    await Promise.all(Array.from({ length: 6 }, () => user.get('/slow?ms=500')));
     await cluster.kill(node, 'SIGSTOP');
     const bodies = ['', 'x'.repeat(8_000), '', 'x'.repeat(40_000)];
     const responses = Promise.all(bodies.map((body) => user.post('/api/counter', body)));
