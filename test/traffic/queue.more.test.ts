@@ -177,8 +177,8 @@ test('refuses a request as not executed when it has waited for the whole --respo
   const single = await startCluster({ app, nodes: 1, flags: ['--response-timeout', '4s'] });
   const user = new Client(single.url);
   const node = await stopNodeOf(single, user);
-  const { status, outcome, headers } = await user.post('/count');
-  expect([status, outcome, headers['retry-after']]).toEqual([503, 'not-executed', '1']);
+  for (const { status, outcome, headers } of await Promise.all([user.post('/count'), fetchOnce(single.url)]))
+    expect([status, outcome, headers['retry-after']]).toEqual([503, 'not-executed', '1']);
   await single.kill(node, 'SIGCONT');
   expect((await user.post('/count')).json().count).toBe(2);
   user.close();

@@ -1,13 +1,18 @@
-import { isSafe } from '@limpet/core';
+import { isIdempotent, isSafe } from '@limpet/core';
 import { halfCloseOf, promptMs } from '../connection/closing.ts';
 import { runGuarded } from '../connection/exceptions.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { poolExhaustedError } from '../limits/concurrency.ts';
 import { ConnectionPool } from '../upstream/connection-pool.ts';
-import { ping, type QueuedAttempt, QueueTicket } from '../upstream/node-queue.ts';
+import { type QueuedAttempt, QueueTicket } from '../upstream/node-queue.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt, responseLimitMs } from './attempt.ts';
 import type { ProxyRequest } from './request.ts';
+
+/** A write that may have run has to reach its node within the deadline, while the session log remembers its id. */
+const queueLimitMs = (request: ProxyRequest): number =>
+  request.attempts.prior === null || isIdempotent(request.head.method)
+    ? responseLimitMs(request)
+    : Math.max(1, request.waitLeftMs);
 
 /** An attempt at a node. It waits in the node's queue while the worker is busy. */
 export class NodeAttempt extends Attempt implements QueuedAttempt {
@@ -24,7 +29,7 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     this.#node = node;
     this.#lastLines = lastLines;
     const usesPool = request.upgrade === null && node.clientFor(request, false) instanceof ConnectionPool;
-    this.#ticket = new QueueTicket(this, usesPool, responseLimitMs(request));
+    this.#ticket = new QueueTicket(this, usesPool, queueLimitMs(request));
   }
 
   /** Sends the request, now or when its turn has come. */
@@ -38,6 +43,7 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   begin(waitedMs: number): void {
     const request = this.#request;
     request.attempts.countQueued(waitedMs);
+    if (request.attempts.prior !== null) request.chargeWait(waitedMs);
     if (this.#ticket.hasWaited) runGuarded(this, () => this.#beginLate());
     else this.send(request.head, this.#lastLines);
   }
@@ -53,9 +59,8 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     }
   }
 
-  turnAway(why: 'late' | 'leaving'): void {
-    if (why === 'late') this.failed(poolExhaustedError());
-    else this.endUnsent({ kind: 'refused', view: null });
+  turnAway(isLate: boolean): void {
+    this.endUnsent({ kind: 'unqueued', isLate });
   }
 
   override head(head: ResponseHead): void {
@@ -70,12 +75,12 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
    */
   override clientLeft(): void {
     const { head, down } = this.#request;
-    const { queue, endpoint } = this.#node;
+    const { queue } = this.#node;
     const isQueued = this.#ticket.waiter !== null;
     const isPrompt = halfCloseOf(down.connection) === 'prompt' || performance.now() - this.#sinceMs <= promptMs;
     if (this.#hasHead) super.clientLeft();
     else if (isPrompt && !isSafe(head.method)) {
-      if (!isQueued) ping(endpoint, () => runGuarded(this, () => this.#hasHead || super.clientLeft()));
+      if (!isQueued) queue.afterRead(() => runGuarded(this, () => this.#hasHead || super.clientLeft()));
     } else {
       queue.countGivenUp(this.#ticket);
       if (isQueued) this.endUnsent({ kind: 'gone' });

@@ -316,6 +316,11 @@ export class NodeRouter implements Router {
         if (result.outcome === 'executed' || result.outcome === 'unknown')
           this.#request.attempts.explain(explainVerdict(result.outcome, this.#request.attempts.prior !== null));
         return resultOfOutcome(result.outcome, result.isLate);
+      case 'unqueued':
+        if (result.isLate) return this.#request.giveUp('LIMPET_OVERLOADED');
+        // No retry: the tail of a long queue would wait for the retry budget until its deadline.
+        this.#request.attempts.excuseNode();
+        return null;
       case 'ended':
       case 'missing':
         if (result.kind === 'ended') this.#request.skipSession();

@@ -225,8 +225,9 @@ export class PoolRouter implements Router {
       case 'refused':
       case 'ended':
       case 'missing':
+      case 'unqueued':
       case 'verdict':
-        throw new Error('broken invariant: an external upstream gives no verdict');
+        throw new Error('broken invariant: an external upstream gives no verdict, and has no queue');
       default:
         return unreachable(result);
     }

@@ -25,6 +25,8 @@ export type AttemptResult =
       readonly why?: string;
     }
   | { readonly kind: 'late' }
+  /** The request has left a node's queue without being sent. `isLate`: by its timeout. Otherwise the node gets no more requests. */
+  | { readonly kind: 'unqueued'; readonly isLate: boolean }
   /** `why` is logged, so it contains no received bytes. */
   | { readonly kind: 'malformed'; readonly why: string; readonly limit?: 'answerHeadBytes' }
   /** A streamed body exceeded the limit. `out`: part of the response was already sent. */

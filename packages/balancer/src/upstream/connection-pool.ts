@@ -120,7 +120,7 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
   }
 
   get canGrow(): boolean {
-    return this.#budget.hasRoom;
+    return !this.#isClosing && this.#budget.hasRoom;
   }
 
   /** Opens connections as far as the budget allows. They are used once the result is called, which returns how many are still open. */

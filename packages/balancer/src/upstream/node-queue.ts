@@ -9,8 +9,8 @@ import { type ConnectionPool, connectOptionsOf, type Endpoint } from './connecti
 export interface QueuedAttempt {
   /** Its turn has come. */
   begin(waitedMs: number): void;
-  /** It will not be sent: it has waited for its whole timeout, or the node is being drained. */
-  turnAway(why: 'late' | 'leaving'): void;
+  /** It will not be sent: it has waited for its whole timeout, or else the node gets no more requests. */
+  turnAway(isLate: boolean): void;
 }
 
 /** The place of one attempt, first in the line and then in the window. Only the queue changes it. */
@@ -58,6 +58,8 @@ export class NodeQueue {
   #isRefusing = false;
   #holdTimer: NodeJS.Timeout | null = null;
   #timeoutTimer: NodeJS.Timeout | null = null;
+  /** Called when the next ping has ended. */
+  readonly #afterRead: (() => void)[] = [];
   #isScheduled = false;
   #sentAtMs = Number.NEGATIVE_INFINITY;
 
@@ -106,9 +108,15 @@ export class NodeQueue {
     if (hasWaited) this.#line.countGivenUp();
   }
 
+  /** Calls `act` when the worker has read all that was sent so far. `act` must not throw. */
+  afterRead(act: () => void): void {
+    this.#afterRead.push(act);
+    this.#ping(0);
+  }
+
   /** The node gets no more requests, so those that wait are routed again. */
   turnAwayAll(): void {
-    for (const waiter of this.#line.list()) this.#turnAway(waiter, 'leaving');
+    for (const waiter of this.#line.list()) this.#turnAway(waiter, false);
   }
 
   /** Sends waiting requests as far as the window and the connections allow. */
@@ -166,11 +174,14 @@ export class NodeQueue {
   #ping(spare: number): void {
     if (this.#window.isPinging) return;
     const accepted = spare === 0 ? null : this.#node.pool.openSpare(spare);
+    const afterRead = this.#afterRead.splice(0);
     this.#window.beginPing(performance.now());
     ping(this.#node.endpoint, () => {
       this.#window.endPing(performance.now());
       this.#isRefusing = accepted?.() === 0;
+      for (const act of afterRead) act();
       this.serve();
+      if (this.#afterRead.length > 0) this.#ping(0);
     });
   }
 
@@ -179,16 +190,16 @@ export class NodeQueue {
     waiter.item.waiter = null;
   }
 
-  #turnAway(waiter: Waiter<QueueTicket>, why: 'late' | 'leaving'): void {
+  #turnAway(waiter: Waiter<QueueTicket>, isLate: boolean): void {
     this.#remove(waiter);
-    waiter.item.attempt.turnAway(why);
+    waiter.item.attempt.turnAway(isLate);
   }
 
   #checkTimeouts(): void {
     const nowMs = performance.now();
     for (const waiter of this.#line.list()) {
       const { timeoutMs } = waiter.item;
-      if (timeoutMs > 0 && nowMs - waiter.sinceMs > timeoutMs) this.#turnAway(waiter, 'late');
+      if (timeoutMs > 0 && nowMs - waiter.sinceMs > timeoutMs) this.#turnAway(waiter, true);
     }
     this.#timeoutTimer = this.#line.isEmpty ? null : setTimeout(() => this.#checkTimeouts(), checkMs).unref();
   }
@@ -198,7 +209,7 @@ export class NodeQueue {
  * Calls `done` when the worker has accepted all earlier connections and has read what they carry, or cannot be reached. The ping is a
  * connection that ends without a byte. Node's server closes it in the turn after it has accepted it, and runs no handler for it.
  */
-export function ping(endpoint: Endpoint, done: () => void): void {
+function ping(endpoint: Endpoint, done: () => void): void {
   connect(connectOptionsOf(endpoint))
     .on('error', () => {})
     .on('close', done)

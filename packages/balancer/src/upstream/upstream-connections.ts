@@ -121,6 +121,7 @@ const dedicated = new WeakMap<object, DedicatedConnections>();
 
 function closeDedicated(connection: EventEmitter): void {
   for (const client of dedicated.get(connection)?.byUpstream.values() ?? []) client.close();
+  dedicated.delete(connection);
 }
 
 /** The upstreams to which the client has dedicated connections, or null. Its next request should go to one of them. */
@@ -157,6 +158,12 @@ export class NodeConnections extends UpstreamConnections {
     super(endpoint, budget);
     this.member = member;
     this.address = address;
+  }
+
+  /** Also has the requests in the queue routed again. */
+  override close(): void {
+    this.queue.turnAwayAll();
+    super.close();
   }
 
   protected override onIdle(): void {
@@ -262,10 +269,7 @@ export class NodeConnectionTable {
       if (listed !== undefined && formatAddress(listed) === address) {
         const isLeaving = view.leaving.includes(listed.id);
         // The balancer closes idle connections before the worker ends, so that no request races with the close.
-        if (isLeaving && !upstream.isLeaving) {
-          upstream.queue.turnAwayAll();
-          upstream.close();
-        }
+        if (isLeaving && !upstream.isLeaving) upstream.close();
         upstream.isLeaving = isLeaving;
         continue;
       }

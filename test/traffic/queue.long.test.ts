@@ -1,0 +1,19 @@
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { fetchOnce } from '../support/client.ts';
+import { startCluster } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+
+const app = fileURLToPath(new URL('busy-app.mjs', import.meta.url));
+
+test.each([
+  [2, 'drain'],
+  [1, 'restart'],
+])('serves a queue that is longer than the deadline, with %i nodes and a %s of n1', async (nodes, command) => {
+  const cluster = await startCluster({ app, nodes, flags: ['--deadline', '3s'] });
+  const responses = Promise.all(
+    Array.from({ length: 250 }, () => fetchOnce(`${cluster.url}/page?ms=50`, { timeoutMs: 120_000 })),
+  );
+  expect((await runLimpet([command, 'n1', '--run-dir', cluster.runDir])).code).toBe(0);
+  expect((await responses).filter(({ status }) => status !== 200).map(({ body }) => body)).toEqual([]);
+});
