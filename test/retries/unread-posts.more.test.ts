@@ -8,21 +8,23 @@ test.each(['auto', 'careful'])(
   async (lane) => {
     const cluster = await startCluster({ nodes: 2, flags: ['--lane', lane, '--hang-kill', '0'] });
     const user = new Client(cluster.url);
-    const node = String((await user.post('/api/counter')).json().node);
-    // Each POST needs a connection that the worker has accepted. Otherwise it would wait in the balancer.
-    await Promise.all(Array.from({ length: 6 }, () => user.get('/slow?ms=500')));
-    await cluster.kill(node, 'SIGSTOP');
-    const bodies = ['', 'x'.repeat(8_000), '', 'x'.repeat(40_000)];
-    const responses = Promise.all(bodies.map((body) => user.post('/api/counter', body)));
-    await waitUntil(async () => (await cluster.status()).nodes.some(({ health }) => health === 'suspect'), {
-      what: `${node} to be suspect`,
-    });
-    await cluster.kill(node);
-    // The last one is too long for a proof that the worker has read nothing of it.
-    expect((await responses).map(({ status, outcome }) => outcome ?? status)).toEqual([200, 200, 200, 'unknown']);
-    await cluster.settled();
+    const postToStopped = async (bodies: readonly string[]): Promise<readonly unknown[]> => {
+      const node = String((await user.post('/api/counter')).json().node);
+      await cluster.kill(node, 'SIGSTOP');
+      const responses = Promise.all(bodies.map((body) => user.post('/api/counter', body)));
+      await waitUntil(async () => (await cluster.status()).nodes.some(({ health }) => health === 'suspect'), {
+        what: `${node} to be suspect`,
+      });
+      await cluster.kill(node);
+      const outcomes = (await responses).map(({ status, outcome }) => outcome ?? status);
+      await cluster.settled();
+      return outcomes;
+    };
+    expect(await postToStopped(['x'.repeat(8_000), '', ''])).toEqual([200, 200, 200]);
+    // It is too long for a proof that the worker has read nothing of it. Behind others it might still wait in the balancer.
+    expect(await postToStopped(['x'.repeat(40_000)])).toEqual(['unknown']);
     expect((await user.post('/die')).outcome).toBe('unknown');
-    expect((await user.get('/api/counter')).json().count).toBe(4);
+    expect((await user.get('/api/counter')).json().count).toBe(5);
     user.close();
   },
 );

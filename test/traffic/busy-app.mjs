@@ -24,6 +24,7 @@ app.get('/page', (req, res) => {
   res.send('page'.repeat(100));
 });
 app.get('/print', (_, res) => process.stderr.write('printed\n', () => res.end()));
+app.get('/wait', (req, res) => setTimeout(() => res.end(), Number(req.query.ms)));
 app.get('/poll', () => {});
 app.post('/count', (req, res) => {
   req.session.count = (req.session.count ?? 0) + 1;

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { fetchOnce } from '../support/client.ts';
+import { Client, fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 
@@ -16,4 +16,15 @@ test.each([
   );
   expect((await runLimpet([command, 'n1', '--run-dir', cluster.runDir])).code).toBe(0);
   expect((await responses).filter(({ status }) => status !== 200).map(({ body }) => body)).toEqual([]);
+});
+
+test('kills no worker for a turn of many slow pages that is longer than --hang-timeout', async () => {
+  const cluster = await startCluster({ app, nodes: 1, flags: ['--hang-timeout', '3s'] });
+  const users = Array.from({ length: 50 }, () => new Client(cluster.url));
+  const clickAll = (path: string) => Promise.all(users.map((user) => user.get(path)));
+  // Leaves a connection to the worker for each user, so that it reads all later pages in one turn.
+  await clickAll('/wait?ms=1000');
+  expect(new Set((await clickAll('/page?ms=150')).map(({ status }) => status))).toEqual(new Set([200]));
+  expect(cluster.output()).not.toContain('hanging');
+  for (const user of users) user.close();
 });

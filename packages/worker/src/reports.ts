@@ -45,10 +45,19 @@ export function startReports(
   // At once, so that the supervisor knows before it prints the banner.
   findings.onChange(sendStats);
   memory.onChange(sendStats);
+  let beatAtMs = 0;
+  const beat = (): void => {
+    beatAtMs = performance.now();
+    // A client may attach to an open inspector at any time, and its breakpoint stops the heartbeats.
+    control.send({ kind: 'beat', inspected: inspectorUrl() !== undefined, debuggerPort: process.debugPort });
+  };
+  // One turn of many slow requests delays all timers. A worker that gets from one request to the next is busy, and does not hang.
+  running.onProgress = () => {
+    if (performance.now() - beatAtMs > 2 * beatMs) beat();
+  };
   every(beatMs, () => {
     if (running.size > 0) processPace.markActive();
-    // A client may attach to an open inspector at any time, and its breakpoint stops this timer.
-    control.send({ kind: 'beat', inspected: inspectorUrl() !== undefined, debuggerPort: process.debugPort });
+    beat();
     const { current } = views;
     const isMoving = current !== null && (current !== done || current.leaving.length > 0);
     if (isMoving || performance.now() - sentAtMs >= statsEveryMs) sendStats();

@@ -94,10 +94,10 @@ export class AttemptHistory {
     this.#mayRun = true;
   }
 
-  /** Another attempt follows. */
-  planRetry(prior: PriorResponse | null): void {
+  /** Another attempt follows. `isBudgeted`: it counts against the limit of concurrent retries. */
+  planRetry(prior: PriorResponse | null, isBudgeted = true): void {
     this.#prior = prior;
-    this.#isRetry = true;
+    this.#isRetry = isBudgeted;
   }
 
   /** What the client is told if no further attempt is made. */

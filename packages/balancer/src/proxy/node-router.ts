@@ -318,7 +318,6 @@ export class NodeRouter implements Router {
         return resultOfOutcome(result.outcome, result.isLate);
       case 'unqueued':
         if (result.isLate) return this.#request.giveUp('LIMPET_OVERLOADED');
-        // No retry: the tail of a long queue would wait for the retry budget until its deadline.
         this.#request.attempts.excuseNode();
         return null;
       case 'ended':
@@ -437,7 +436,8 @@ export class NodeRouter implements Router {
       { request: this.#request.id, node: upstream.member.id, end: end.kind },
       'another attempt follows',
     );
-    this.#request.attempts.planRetry(next.prior);
+    // A request that has run nowhere adds no load, and the node's queue paces it.
+    this.#request.attempts.planRetry(next.prior, next.prior !== null);
     this.#releaseQuarantine?.();
     this.#releaseQuarantine = null;
     await this.#awaitStart();

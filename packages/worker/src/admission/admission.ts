@@ -83,6 +83,8 @@ export class RunningRequests {
   readonly #runs = new SwapRemoveSet<RunningRequest>();
   #size = 0;
   readonly #waiting = new Set<() => void>();
+  /** Called before each request, and when a response is written. */
+  onProgress: () => void = () => {};
 
   /** Excludes requests whose connection has ended. */
   get size(): number {
@@ -97,6 +99,7 @@ export class RunningRequests {
   /** Two attempts of one request may overlap, because a handler keeps running when the balancer abandons its connection. */
   begin<Run extends RunningRequest>(run: Run): Run {
     processPace.markActive();
+    this.onProgress();
     this.#runs.enter(run);
     this.#size++;
     return run;

@@ -131,8 +131,12 @@ export class Gate {
   /** Bytes by which `markPrivate` has lengthened the head. */
   #headGrowth = 0;
 
-  constructor(socket: Socket) {
+  readonly #onProgress: () => void;
+
+  /** `onProgress`: called for each write of the app. */
+  constructor(socket: Socket, onProgress: () => void = () => {}) {
     this.#socket = socket;
+    this.#onProgress = onProgress;
     socket._write = (chunk, encoding, done) => this.#onWrite([{ chunk, encoding }], done);
     // Node ends a response with an empty chunk. Without it most responses are one string, which is cheaper to write than a list.
     socket._writev = (chunks, done) => this.#onWrite(chunks.filter(hasBytes), done);
@@ -221,6 +225,7 @@ export class Gate {
 
   #onWrite(chunks: readonly WriteChunk[], done: WriteCallback): void {
     const gated = this.#gated;
+    this.#onProgress();
     if (this.#cut || this.isSuperseded) done();
     else if (gated === null) this.#native(chunks, done);
     else if (gated.participant === null || (!this.#headOut && isInterim(chunks))) this.#release(gated, chunks, done);

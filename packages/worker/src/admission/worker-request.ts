@@ -179,7 +179,11 @@ export class AppRequestHandler implements ServerInterceptor {
     socket.once('close', () => {
       this.#openConnections -= 1;
     });
-    this.#connections.set(socket, { gate: new Gate(socket), shared: new SharedSocket(socket), response: null });
+    this.#connections.set(socket, {
+      gate: new Gate(socket, this.options.running.onProgress),
+      shared: new SharedSocket(socket),
+      response: null,
+    });
   }
 
   request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void {
