@@ -1,15 +1,21 @@
-import { acceptFirstMs } from './limits.ts';
+import { acceptFirstMs, longTurnMs } from './limits.ts';
 
 /**
- * Lets the balancer accept all waiting connections before it forwards more requests. Node accepts one connection in each turn of its event
- * loop (libuv pull request 3696), and a turn that forwards hundreds of requests is long. So the last of a crowd would wait for hundreds of
- * long turns. A turn that forwards nothing takes microseconds.
+ * Lets a busy balancer accept the waiting connections before it forwards more requests. Node accepts one connection in each turn of its
+ * event loop (libuv pull request 3696), and a turn that forwards hundreds of requests is long. So the last of a crowd would wait for hundreds
+ * of long turns. A turn that forwards nothing takes microseconds.
+ *
+ * Requests are deferred only after a long turn, and for twice its length at most: a client that opens a connection for each waiting
+ * request would otherwise prolong its own wait.
  */
 export class AcceptFirst {
-  /** What waits for the backlog to be empty. Null if nothing has to wait. */
+  /** Null unless requests are deferred. */
   #deferred: (() => void)[] | null = null;
+  #deferUntilMs = 0;
   #hasAccepted = false;
-  #sinceMs = 0;
+  #isWatching = false;
+  /** The end of the last turn, if that has accepted a connection. */
+  #turnEndedMs: number | null = null;
 
   get isAccepting(): boolean {
     return this.#deferred !== null;
@@ -18,9 +24,8 @@ export class AcceptFirst {
   /** Call for each connection. More may be waiting behind it, which only the next turn shows. */
   accepted(): void {
     this.#hasAccepted = true;
-    if (this.#deferred !== null) return;
-    this.#deferred = [];
-    this.#sinceMs = performance.now();
+    if (this.#isWatching) return;
+    this.#isWatching = true;
     setImmediate(this.#endTurn);
   }
 
@@ -30,14 +35,18 @@ export class AcceptFirst {
   }
 
   readonly #endTurn = (): void => {
-    const isMoreLikely = this.#hasAccepted;
+    const [nowMs, hasAccepted, deferred] = [performance.now(), this.#hasAccepted, this.#deferred];
+    const turnMs = nowMs - (this.#turnEndedMs ?? nowMs);
     this.#hasAccepted = false;
-    if (isMoreLikely && performance.now() - this.#sinceMs < acceptFirstMs) {
-      setImmediate(this.#endTurn);
-      return;
+    this.#isWatching = hasAccepted;
+    this.#turnEndedMs = hasAccepted ? nowMs : null;
+    if (hasAccepted) setImmediate(this.#endTurn);
+    if (deferred === null && hasAccepted && turnMs >= longTurnMs) {
+      this.#deferred = [];
+      this.#deferUntilMs = nowMs + Math.min(acceptFirstMs, 2 * turnMs);
+    } else if (deferred !== null && (!hasAccepted || nowMs >= this.#deferUntilMs)) {
+      this.#deferred = null;
+      for (const act of deferred) act();
     }
-    const deferred = this.#deferred ?? [];
-    this.#deferred = null;
-    for (const act of deferred) act();
   };
 }

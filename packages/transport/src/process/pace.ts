@@ -24,9 +24,16 @@ export class Pace {
   /** When the next turn should come, on the monotonic clock. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lagMs = 0;
+  /** The last turn came late, or the process has been idle, in which case no turn shows a delay. */
+  #wasLate = true;
 
   get isIdle(): boolean {
     return this.#isIdle;
+  }
+
+  /** Whether what is read now may have waited long for the event loop. */
+  get mayBeBehind(): boolean {
+    return this.#wasLate || performance.now() - this.#dueAtMs > turnMs;
   }
 
   /** Calls `act` every `ms` until the returned function is called. Intervals from 50 ms are rounded to whole turns. */
@@ -88,6 +95,7 @@ export class Pace {
 
   #startTurns(): void {
     clearInterval(this.#timer);
+    this.#wasLate = true;
     this.#dueAtMs = Number.POSITIVE_INFINITY;
     if (this.#tasks.size === 0) return;
     const ms = this.#isIdle ? idleTurnMs : turnMs;
@@ -96,6 +104,7 @@ export class Pace {
       const nowMs = performance.now();
       // The kernel lets a long timer be late by a share of its length, which is no delay of the event loop.
       if (!this.#isIdle) this.#lagMs = Math.max(this.#lagMs, nowMs - this.#dueAtMs);
+      this.#wasLate = this.#isIdle || nowMs - this.#dueAtMs > turnMs;
       this.#dueAtMs = nowMs + ms;
       this.#runTurn();
     }, ms).unref();
