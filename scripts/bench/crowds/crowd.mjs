@@ -1,5 +1,5 @@
 // Users arrive at once, each on a new connection, and click without a pause. If all were served in turn, each click would take the fair wait:
-// the number of users divided by the clicks a second. Beside them, a WebSocket and an upload begin ten times a second.
+// the number of users divided by the clicks a second. Beside them, a WebSocket and an upload begin five times a second.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { percentile, printTable } from '../cluster.mjs';
 import { Connection, clickFor, signIn } from './client.mjs';
@@ -37,6 +37,8 @@ async function visitFor(port, cookies, forMs) {
 
 async function measure(port, { users, query, polls = 0, forMs = 12_000 }) {
   const cookies = await signIn(port, users + polls);
+  // The site has been serving, so its code is compiled.
+  await clickFor(port, cookies.slice(0, 16), `/page?${query}`, 3_000);
   const polling = [];
   for (const cookie of cookies.splice(users)) {
     polling.push(new Connection(port));

@@ -6,6 +6,7 @@ import { type DesiredStateFile, nodesOf, numberInstances, versionAt } from '../s
 import type { ExitStatus } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStart } from './failed-starts.ts';
+import { watchIdleProcessors } from './idle-processors.ts';
 import { workerLaunch } from './launch-specs.ts';
 import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
@@ -20,6 +21,10 @@ const concurrentStartsMax = Math.max(1, Math.floor(availableProcessors() / 2));
 const startStepMs = 2_000;
 /** Where children cannot be seen, a first start that takes this long gets a hint. */
 const slowStartMs = 10_000;
+/** A worker returns to a busy cluster when so many processors have been idle during one check, or else after `idleWaitMsMax`. */
+const idleProcessorsMin = 0.6;
+const idleCheckMs = 200;
+const idleWaitMsMax = 2_000;
 /** The most by which a worker that returns to a busy cluster may prolong its start. */
 const yieldMsMax = 15_000;
 /** Different hints that are shown. */
@@ -226,7 +231,7 @@ export class Workers {
       if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = performance.now();
       // The app may read its number as soon as it runs.
       this.sendInstanceNumbers();
-      const mayYield = worker.slot.diedUnderLoad && this.all.some(({ readyAt }) => readyAt !== null);
+      const mayYield = this.#mayReturnLater(worker.slot);
       const yieldMs = mayYield ? Math.min(yieldMsMax, this.#environment.options.readyTimeoutMs / 4) : 0;
       this.#environment.control.send(worker.running.entry, { kind: 'run', yieldMs });
     }
@@ -290,8 +295,24 @@ export class Workers {
     }
     const { delayMs } = decision;
     if (readyAt === null) emit({ kind: 'start-failed', ...about, incarnation: slot.incarnation, retryMs: delayMs });
-    slot.restarts.schedule(readyAt === null ? delayMs : Math.max(delayMs, takeOverMs), () => this.start(slot));
+    if (readyAt !== null && delayMs === 0 && this.#mayReturnLater(slot)) this.#startWhenIdle(slot, 0);
+    else slot.restarts.schedule(readyAt === null ? delayMs : Math.max(delayMs, takeOverMs), () => this.start(slot));
     return 'scheduled';
+  }
+
+  /** The node has died in a busy cluster, and others serve its users. */
+  #mayReturnLater(slot: NodeSlot): boolean {
+    return slot.diedUnderLoad && this.all.some(({ readyAt }) => readyAt !== null);
+  }
+
+  /** Right after a death the survivors need the processors, for their new users and for code that they have not run before. */
+  #startWhenIdle(slot: NodeSlot, waitedMs: number): void {
+    const idleProcessors = watchIdleProcessors();
+    slot.restarts.schedule(idleCheckMs, () => {
+      const mayWait = waitedMs + idleCheckMs < idleWaitMsMax && this.#mayReturnLater(slot);
+      if (mayWait && idleProcessors() < idleProcessorsMin) this.#startWhenIdle(slot, waitedMs + idleCheckMs);
+      else this.start(slot);
+    });
   }
 
   /** Ends a worker that is not ready in time. `spentMs`: the part of the ready timeout that is over. */
