@@ -128,9 +128,9 @@ test('admin API: a real cluster: every answer of docs/openapi.json is given, and
   expect([await act('undrain', 'n1'), (await scale(2)).status]).toEqual([202, 202]);
   await cluster.settled();
 
-  // The last node that serves may be restarted beside a drained node, but not beside a dead one.
+  // A restart of all nodes begins with the dead one.
   expect((await runLimpet(['kill', 'n1', '--for', '1h', '--run-dir', cluster.runDir])).code).toBe(0);
-  expect((await client.ask('POST /api/restart')).status).toBe(409);
+  expect((await client.ask('POST /api/restart')).status).toBe(202);
   await cluster.settled();
 
   const crowd = await Promise.all(Array.from({ length: 49 }, () => watch(cluster.adminUrl)));
