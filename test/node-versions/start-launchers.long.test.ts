@@ -103,7 +103,8 @@ test('gives a node that has waited for its turn the ready timeout, and no more',
   // The app counts its own time, so a slow machine can only make it count less.
   const app = `import { appendFileSync } from 'node:fs';
     setInterval(() => appendFileSync(process.env.LIMPET_NODE + '.' + process.pid, 'x'), 100);
-    appendFileSync('starts', process.env.LIMPET_NODE + '.' + process.pid + ' ');`;
+    appendFileSync('starts', process.env.LIMPET_NODE + '.' + process.pid + ' ');
+    if (process.env.LIMPET_NODE === 'n1') (await import('node:http')).createServer().listen(process.env.PORT);`;
   const folder = project({ 'app.mjs': app, starts: '' });
   const cluster = await startCluster({
     app: 'app.mjs',
@@ -113,8 +114,7 @@ test('gives a node that has waited for its turn the ready timeout, and no more',
     waitReady: false,
   });
   const starts = () => readFileSync(join(folder, 'starts'), 'utf8').trim().split(' ');
-  await waitUntil(() => starts().length > 2, { what: 'the third attempt' });
-  await waitUntil(() => messagesOf(cluster, 'start-failed').length > 1, { what: 'the second failure' });
+  await waitUntil(() => /n2[^\n]*within 3 s/.test(cluster.output()), { what: 'the failure of n2' });
   expect(readFileSync(join(folder, starts()[1] ?? ''), 'utf8').length).toBeLessThan(45);
-  expect(messagesOf(cluster, 'start-failed')[1]).toContain('within 3 s');
+  expect(starts()[1]).toMatch(/^n2/);
 });

@@ -127,7 +127,7 @@ export class HealthMachine {
   }
 
   /** Members that have missed several heartbeats: the caller looks at their processes and reports `observed`. */
-  silent(nowMs: number): readonly Pick<SilenceInfo, 'node' | 'incarnation'>[] {
+  silent(nowMs: number): readonly Pick<WatchedMember, 'node' | 'incarnation' | 'inspected'>[] {
     return [...this.#watched.values()].filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs / 2);
   }
 

@@ -32,6 +32,8 @@ export class HealthMonitor {
   #ring: readonly NodeId[] = [];
   /** When each process may be inspected again. */
   readonly #observeAt = new WeakMap<WorkerProcess, number>();
+  /** The running inspections of silent workers whose debugger is open. */
+  readonly #debuggerChecks = new WeakMap<WorkerProcess, Promise<void>>();
   /** What each process did when it was last inspected. */
   readonly #activities = new WeakMap<WorkerProcess, Activity | null>();
 
@@ -66,12 +68,16 @@ export class HealthMonitor {
     const lagMs = now - this.#tickedAt - beatMs;
     this.#tickedAt = now;
     this.step({ kind: 'tick', lagMs });
-    for (const { node, incarnation } of this.#machine.silent(now)) void this.#observe(node, incarnation);
+    for (const { node, incarnation, inspected } of this.#machine.silent(now)) {
+      const worker = this.#workers.find(node, incarnation);
+      if (worker === null || now < (this.#observeAt.get(worker) ?? 0)) continue;
+      const check = this.#observe(worker).then(() => void this.#debuggerChecks.delete(worker));
+      if (inspected) this.#debuggerChecks.set(worker, check);
+    }
   }
 
-  async #observe(node: NodeId, incarnation: number): Promise<void> {
-    const worker = this.#workers.find(node, incarnation);
-    if (worker === null || performance.now() < (this.#observeAt.get(worker) ?? 0)) return;
+  async #observe(worker: WorkerProcess): Promise<void> {
+    const [node, incarnation] = [worker.slot.id, worker.incarnation];
     this.#observeAt.set(worker, Number.POSITIVE_INFINITY);
     const { pid } = worker.running;
     const stopped = await isStopped(pid);
@@ -87,7 +93,13 @@ export class HealthMonitor {
   step(event: HealthEvent): void {
     if (event.kind === 'view') this.#ring = event.view.ring;
     const effects = this.#machine.step(event, performance.now());
-    for (const effect of effects) this.#perform(effect);
+    for (const effect of effects) {
+      // On a busy machine the kernel may not have told yet whether a debugger holds the worker. The line about it waits for that.
+      const worker = this.#workers.find(effect.node, effect.incarnation);
+      const check = effect.kind === 'kill' || worker === null ? undefined : this.#debuggerChecks.get(worker);
+      if (check === undefined) this.#perform(effect);
+      else void check.then(() => this.#perform(effect));
+    }
     if (effects.some(({ kind }) => kind === 'suspect' || kind === 'cleared')) {
       for (const balancer of this.#environment.control.of('balancer')) this.sendSuspects(balancer);
     }
