@@ -107,7 +107,7 @@ describe("Limpet's adapter for socket.io", () => {
     const polling = io(cluster.url, { transports: ['polling'], forceNew: true, reconnection: false });
     onTestFinished(() => void polling.close());
     await polling.emitWithAck('node');
-    const deploy = operate(cluster, 'deploy', app, '--over', '0');
+    const deploy = operate(cluster, 'deploy', app, '--over', '1s');
     await waitUntil(() => !first.socket.connected);
     const fresh = await connect(cluster.url, 'fresh', 'n2');
     for (const client of [old, fresh]) {

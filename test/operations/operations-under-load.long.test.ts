@@ -57,5 +57,5 @@ test('operations: names and numbers that mean nothing: exit 2, or 1 when only th
   expect(await codeOf('drain', 'two')).toBe(2);
   expect(await codeOf('drain', 'n9')).toBe(1);
   expect(await codeOf('scale', '0')).toBe(2);
-  expect(await codeOf('restart')).toBe(2);
+  expect(await codeOf('restart', 'two')).toBe(2);
 });
