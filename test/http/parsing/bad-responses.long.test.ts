@@ -64,7 +64,7 @@ async function standBy(name: string, isOver: () => boolean): Promise<number> {
   return asked;
 }
 
-/** A program names no request: what comes on its connection behind the next one is taken for its answer. So this one has to be idle. */
+/** Under load a connection is used again at once, and the late bytes would meet another request. So this one runs while nothing else does. */
 const needsQuiet = 'an answer to nothing, on an idle connection';
 
 async function meetInQuiet(at: number, method: string): ReturnType<typeof meet> {
@@ -94,7 +94,7 @@ test.each(['fast', 'careful', 'pool', 'careful pool'] as const)(
     expect(badResponses).toHaveLength(126);
     let isOver = false;
     const bystanders = ['a', 'b', 'c'].map((name) => standBy(name, () => isOver));
-    const isQuiet = (name: string): boolean => isPool && name === needsQuiet;
+    const isQuiet = (name: string): boolean => name === needsQuiet;
     const met = await Promise.all(
       badResponses.map(({ name, method }, at) => (isQuiet(name) ? null : meet(at, method))),
     );
