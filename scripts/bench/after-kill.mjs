@@ -24,10 +24,12 @@ const sessions = Number(process.env.USERS ?? 5_000);
 const kills = Number(process.env.KILLS ?? 5);
 /** The loads, as shares of what the slowest side can serve. All sides get the same rate, and one click in four is a POST that writes. */
 const shares = (process.env.SHARES ?? '0.55,0.8').split(',').map(Number);
-/** Each cluster serves the load for this long before the kill, so that its code is compiled. */
-const warmMs = 8_000;
+/** Each cluster serves full load and then the measured load for these times before the kill, so that its code is compiled. */
+const [warmMs, leadMs] = [7_000, 4_000];
 /** A cluster is watched until its node has all its users back, and at least this long: nginx sends nothing to a failed process for 10 s. */
 const watchMs = 13_000;
+/** Further clicks wait in the client, which would otherwise run out of open files. That wait counts too. */
+const connectionsMax = 1_000;
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
 
@@ -107,11 +109,13 @@ async function measureCapacity({ url, users, agent }, forMs) {
   return (1_000 * clicks) / forMs;
 }
 
-/** Calls `measure` with a fresh cluster whose users have signed in. */
+/** Calls `measure` with a fresh cluster whose users have signed in and clicked for a while. */
 async function withFresh(start, measure) {
-  const side = { ...(await start()), agent: new Agent({ keepAlive: true }) };
+  const side = { ...(await start()), agent: new Agent({ keepAlive: true, maxSockets: connectionsMax }) };
   try {
-    return await measure({ ...side, users: await signIn(side, side.agent) });
+    const signedIn = { ...side, users: await signIn(side, side.agent) };
+    await measureCapacity(signedIn, warmMs);
+    return await measure(signedIn);
   } finally {
     side.agent.destroy();
     await side.stop();
@@ -122,7 +126,7 @@ async function withFresh(start, measure) {
 async function measureAround({ url, users, agent }, rate, act) {
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
-  await sleep(warmMs);
+  await sleep(leadMs);
   const beganAt = performance.now();
   const [overMs] = await Promise.all([act().then(() => performance.now() - beganAt), sleep(watchMs)]);
   isOver = true;
@@ -143,9 +147,7 @@ async function compare(event, sides, act) {
   }).filter(([name]) => SIDES?.split(',').includes(name) ?? true);
   const capacities = [];
   for (const [, start] of RATE ? [] : starts)
-    capacities.push(
-      await withFresh(start, (side) => measureCapacity(side, warmMs).then(() => measureCapacity(side, 4_000))),
-    );
+    capacities.push(await withFresh(start, (side) => measureCapacity(side, 4_000)));
   const capacity = `of the least capacity of ${capacities.map(Math.round).join(', ')}`;
   const loads = RATE
     ? [[Number(RATE), '']]

@@ -1,7 +1,7 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
+import { lowerHelperPriority } from '../../packages/transport/dist/process/thread-priority.js';
 import { setWorkerFlags, sweepBuffersBySessions } from '../../packages/worker/dist/process/node-settings.js';
-import { lowerHelperPriority } from '../../packages/worker/dist/process/thread-priority.js';
 import { startEngine, viewOf, write } from './engine.mjs';
 import { watchPauses } from './loop-pauses.mjs';
 

@@ -4,7 +4,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { helperNiceness } from '../../packages/worker/src/process/thread-priority.ts';
+import { helperNiceness } from '../../packages/transport/src/process/thread-priority.ts';
 import { drawRequest, type Response, serveApp, startApp, stopWorkers, viewOf, type Worker } from '../apps/worker.ts';
 import { waitUntil } from '../support/wait-until.ts';
 

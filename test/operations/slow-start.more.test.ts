@@ -44,11 +44,17 @@ test('gives restarted and deployed workers their users in steps, and loses no wr
   await Promise.all(users);
 
   const views = readAllViews();
-  const steps = [1 / 16, 1 / 8, 1 / 4, 1 / 2];
-  const sharesOf = (pick: (view: View) => number | undefined) =>
-    [...new Set(views.flatMap((view) => pick(view) ?? 1))].filter((share) => share < 1);
-  expect(sharesOf((view) => view.slowStart?.nodes.n1)).toEqual(steps);
-  expect(sharesOf((view) => view.slowStart?.nodes.n2)).toEqual(steps);
-  expect(sharesOf((view) => view.slowStart?.shift)).toEqual(steps);
+  const picks: readonly ((view: View) => number | undefined)[] = [
+    (view) => view.slowStart?.nodes.n1,
+    (view) => view.slowStart?.nodes.n2,
+    (view) => view.slowStart?.shift,
+  ];
+  for (const pick of picks) {
+    const shares = [...new Set(views.flatMap((view) => pick(view) ?? 1))].filter((share) => share < 1);
+    expect(shares[0]).toBe(1 / 16);
+    // The size of a step depends on the spare processors.
+    const factors = shares.map((share, at) => (shares[at + 1] ?? 1) / share);
+    expect(factors.filter((factor) => factor <= 1 || factor > 2)).toEqual([]);
+  }
   expect(views.at(-1)).not.toHaveProperty('slowStart');
 });

@@ -13,6 +13,7 @@ import {
 import {
   every,
   InputTimeout,
+  lowerHelperPriority,
   processPace,
   readOpenFilesMax,
   SupervisorLink,
@@ -425,6 +426,7 @@ export function startBalancer(
   { name, incarnation, sockets }: BalancerIdentity,
   onEnd: (code: number) => void,
 ): () => void {
+  lowerHelperPriority();
   const log = createLog();
   process.on('uncaughtException', (error: NodeJS.ErrnoException) => {
     log.error({ err: error }, 'uncaught error');

@@ -10,7 +10,7 @@ import {
 } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
 import { createSessionIdGenerator } from '@limpet/session-log';
-import { spareUnsentResponses } from '@limpet/transport';
+import { lowerHelperPriority, spareUnsentResponses } from '@limpet/transport';
 import { RunningRequests } from './admission/admission.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
@@ -44,7 +44,6 @@ import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { hideInstanceFromConfig } from './process/node-config.ts';
 import { findMissingInternals } from './process/node-internals.ts';
 import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
-import { lowerHelperPriority } from './process/thread-priority.ts';
 import { yieldWhileLoading } from './process/yield-processor.ts';
 import { startReports } from './reports.ts';
 import { standByOnRequest } from './standby.ts';

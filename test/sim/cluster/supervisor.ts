@@ -154,8 +154,9 @@ export class Supervisor {
     const { view, world } = this;
     if (view === null || !world.settings.isBusy) return;
     this.membershipStep({ kind: 'traffic', requests: 100 });
-    if (view.slowStart !== undefined)
-      this.membershipStep({ kind: 'load', node, view, busy: world.rng.between(0, 0.5) });
+    if (view.slowStart === undefined) return;
+    const busy = world.rng.between(0, 0.5);
+    this.membershipStep({ kind: 'load', node, view, busy, cpu: busy, spare: 1, isCalm: true });
   }
 
   #take({ name, incarnation }: ToSupervisor & { readonly kind: 'hello' }, message: ToSupervisor): void {

@@ -7,6 +7,7 @@ import {
   differsOnlyInOverrides,
   formatAddress,
   hasMember,
+  isMidShift,
   isSamePlacementRules,
   type Member,
   type PlacementRules,
@@ -19,7 +20,7 @@ import { SlowStart, withShares } from './slow-start.ts';
 
 export type { MembershipEffect, MembershipEvent, MembershipOptions } from './events.ts';
 export { rejoinWaitMs } from './ring-changes.ts';
-export { loadReportMs } from './slow-start.ts';
+export { fullStepMsMin, loadReportMs, spareForStart, stepMsMax } from './slow-start.ts';
 
 /** How long the first view waits for the other nodes once one is ready, in milliseconds. */
 export const firstViewWaitMs = 5_000;
@@ -126,7 +127,7 @@ export class Membership {
         return [];
       case 'load':
         if (this.#view === null || compareViews(event.view, this.#view) !== 0) return [];
-        this.#slowStart.recordLoad(event.node, event.busy);
+        this.#slowStart.recordLoad(event.node, event);
         return this.#stepSlowStart(nowMs);
       case 'tick':
         return [...this.#move(nowMs), ...this.#stepSlowStart(nowMs)];
@@ -234,13 +235,13 @@ export class Membership {
       isSamePlacementRules(this.#pendingRules.desired, view.homing ?? defaultPlacementRules)
     )
       this.#pendingRules = null;
+    const isStep = view.slowStart !== undefined || isMidShift(view);
     const move = decideRingChange({
       joiners: joiners.map((node) => ({ node, returning: this.#known.has(node) })),
       leaver: view.ring.length > 1 ? this.#firstLeaver() : null,
       rulesSinceMs: this.#pendingRules?.sinceMs ?? null,
-      // A rollback or a pin link does not wait for the end of a slow start.
-      settled:
-        this.#settled || (view.slowStart !== undefined && this.#pendingRules !== null && this.#leavers.size === 0),
+      // A rollback, a pin link or the next group of a deploy does not wait for the end of a slow start or of the deploy.
+      settled: this.#settled || (isStep && this.#pendingRules !== null && this.#leavers.size === 0),
       leaving: view.leaving.some((id) => !this.#candidates.has(id)),
       missing: this.#wanted.some((node) => this.#known.has(node) && this.#isMissing(view.ring, node)),
       last: this.#lastMove,

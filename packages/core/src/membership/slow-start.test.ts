@@ -19,13 +19,13 @@ import {
   undrain,
 } from './harness.test-suite.ts';
 import { Membership } from './membership.ts';
-import { returnStepMsMax, slowStartStepMsMax } from './slow-start.ts';
+import { fullStepMsMin, type LoadReport, stepMsMax } from './slow-start.ts';
 
 const viewOf = ({ view }: Membership): View => view as View;
 const shareOf = (membership: Membership, node = n3): number => viewOf(membership).slowStart?.nodes[node] ?? 1;
 const makeBusy = (membership: Membership, nowMs = 0) => membership.step({ kind: 'traffic', requests: 2_000 }, nowMs);
 const report = (membership: Membership, node: NodeId, busy: number, view = viewOf(membership)) =>
-  membership.step({ kind: 'load', node, view, busy }, 0);
+  membership.step({ kind: 'load', node, view, busy, cpu: 0, spare: 1, isCalm: true }, 0);
 
 /** A busy cluster of three nodes in which n3 has died, and has just joined again. */
 function revived(): Membership {
@@ -51,7 +51,7 @@ describe('a worker that joins', () => {
     expect(shares).toEqual([1 / 256, 1 / 64, 1 / 16, 1 / 8]);
   });
 
-  test('begins with more users, and gets the next ones sooner, after a restart', () => {
+  test('begins with more users after a restart', () => {
     const membership = settledWith([n1, n2, n3]);
     makeBusy(membership);
     membership.step(drain(n3), 0);
@@ -61,7 +61,7 @@ describe('a worker that joins', () => {
     membership.step(ready(n3, 2), 0);
     reportAll(membership);
     expect(shareOf(membership)).toBe(1 / 16);
-    membership.step({ kind: 'tick' }, slowStartStepMsMax);
+    membership.step({ kind: 'tick' }, stepMsMax);
     expect(shareOf(membership)).toBe(1 / 8);
   });
 
@@ -101,9 +101,30 @@ describe('a worker that joins', () => {
   test('keeps its share while it is busy, until the time of the step is over', () => {
     const membership = returned();
     expect(report(membership, n3, 0.8)).toEqual([]);
-    expect(membership.step({ kind: 'tick' }, returnStepMsMax - 1)).toEqual([]);
-    membership.step({ kind: 'tick' }, returnStepMsMax);
+    expect(membership.step({ kind: 'tick' }, stepMsMax - 1)).toEqual([]);
+    membership.step({ kind: 'tick' }, stepMsMax);
     expect(shareOf(membership)).toBe(1 / 8);
+  });
+
+  /** The share of n3 after a report on a machine with a tenth of a processor to spare. */
+  function shareAfter(load: Partial<LoadReport>, nowMs: number): number {
+    const membership = returned();
+    const usual = { busy: 0.1, cpu: 0.2, spare: 0.1, isCalm: true };
+    membership.step({ kind: 'load', node: n3, view: viewOf(membership), ...usual, ...load }, nowMs);
+    return shareOf(membership);
+  }
+
+  test('gets as many more users as the spare processors carry, when the effect of the last step is known', () => {
+    expect([shareAfter({}, fullStepMsMin - 1), shareAfter({}, fullStepMsMin)]).toEqual([1 / 16, 1.5 / 16]);
+  });
+
+  test('stands still while requests wait, and then gets a few more users', () => {
+    const waiting = { isCalm: false, spare: 0, cpu: 0.8 };
+    expect([shareAfter(waiting, stepMsMax - 1), shareAfter(waiting, stepMsMax)]).toEqual([1 / 16, 1.2 / 16]);
+  });
+
+  test('gets more at once if requests wait while a processor is idle', () => {
+    expect(shareAfter({ isCalm: false, spare: 1 }, 0)).toBe(1 / 8);
   });
 
   test('gets more while the others are busier still', () => {
@@ -176,6 +197,21 @@ describe('a deploy', () => {
     expect(belowOf(membership)).toBe(shiftBuckets / 16);
     report(membership, n4, 0.1);
     expect(belowOf(membership)).toBe(shiftBuckets / 8);
+  });
+
+  test('gives its nodes no slow start while they have no users', () => {
+    const membership = settledWith([n1, n2]);
+    makeBusy(membership);
+    membership.step(shiftTo(0, 1, 0), 0);
+    membership.step({ kind: 'want', nodes: [n1, n2, n3, n4] }, 0);
+    for (const node of [n3, n4]) membership.step({ ...ready(node), versionSlot: 1 }, 0);
+    expect([viewOf(membership).ring, viewOf(membership).slowStart]).toEqual([[n1, n2, n3, n4], undefined]);
+  });
+
+  test('moves its next group before the last one has settled', () => {
+    const membership = settledWith([n1, n2]);
+    for (const below of [shiftBuckets / 4, shiftBuckets / 2]) membership.step(shiftTo(0, 1, below), 0);
+    expect(belowOf(membership)).toBe(shiftBuckets / 2);
   });
 
   test('is rolled back at once during its slow start', () => {

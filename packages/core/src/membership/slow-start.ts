@@ -7,22 +7,39 @@ import {
   type View,
 } from '../placement/view.ts';
 
-/** A new process begins with this share of its users. Each step doubles it. */
+/** A new process begins with this share of its users. */
 export const slowStartShare = 1 / 16;
-/** A node that returns after a death begins with this share, so that its first users come one at a time. Each step up to `slowStartShare` quadruples it. */
+/** A node that returns after a death begins with this share, so that its first users come one at a time. */
 export const returnShare = 1 / 256;
 /** Members report their load this often during a slow start, so no step is shorter. */
 export const loadReportMs = 200;
-/** The next step follows after this time whatever the load, so a slow start takes at most four times as long. */
-export const slowStartStepMsMax = 1_000;
-/** The same for a node that returns after a death, for which nobody waits. */
-export const returnStepMsMax = 3_000;
+/** Where few processors are spare, a step lasts at least this long, so that its effect on the wait has been reported. */
+export const fullStepMsMin = 700;
+/** The next step follows after this time whatever the load. */
+export const stepMsMax = 3_000;
+/** With so many spare processors, more work delays no request. If requests wait then, they wait for the workers that there are. */
+export const spareForStart = 0.6;
+/** A machine without spare processors still takes this much more work without longer waits, because busy processes handle requests in batches. */
+const spareMin = 0.08;
+/** Bounds of the factor by which a step raises the share. The larger maximum holds below `slowStartShare`. */
+const [factorMin, factorMax, firstFactorMax] = [1.2, 2, 4];
 /** A new process keeps up while its event loop is busy for less than this share of the time: twice the load still leaves it room. */
 const keepsUpBelow = 0.3;
 /** Below this many requests a second for each member, a request finds even cold code idle, and steps would only delay the join. */
 const busyPerSecond = 20;
 /** The time constant of the average request rate. */
 const rateWindowMs = 2_000;
+
+export interface LoadReport {
+  /** The utilization of the member's event loop, from 0 to 1. */
+  readonly busy: number;
+  /** The processors that its process uses, with the threads that compile its code. */
+  readonly cpu: number;
+  /** The processors that nobody uses. */
+  readonly spare: number;
+  /** Requests wait no longer than usual, in the whole cluster. */
+  readonly isCalm: boolean;
+}
 
 const noSlowStart: SlowStartShares = { nodes: {}, shift: 1 };
 
@@ -35,7 +52,8 @@ export class SlowStart {
   #requests = 0;
   #requestsAtMs = 0;
   /** The latest load of each member, and the members that have reported since the last view. */
-  readonly #busy = new Map<NodeId, number>();
+  readonly #loads = new Map<NodeId, LoadReport>();
+  #room: Pick<LoadReport, 'spare' | 'isCalm'> = { spare: 0, isCalm: true };
   readonly #reported = new Set<NodeId>();
   #viewAtMs = 0;
   /** Addresses of the members that have run the main version, and so have served users. */
@@ -53,9 +71,9 @@ export class SlowStart {
     this.#requestsAtMs = nowMs;
   }
 
-  /** `busy`: the utilization of the member's event loop in the current view, from 0 to 1. */
-  recordLoad(node: NodeId, busy: number): void {
-    this.#busy.set(node, busy);
+  recordLoad(node: NodeId, load: LoadReport): void {
+    this.#loads.set(node, load);
+    this.#room = load;
     this.#reported.add(node);
   }
 
@@ -74,7 +92,8 @@ export class SlowStart {
     const { main, shift } = view.homing ?? defaultPlacementRules;
     const versionSlot = versionSlotAt(view, node);
     // A member whose drain was cancelled is warm. The nodes of a deploy have no users until the shift.
-    const getsUsers = before.members[node] === undefined && (versionSlot === main || versionSlot === shift?.to);
+    const isTarget = versionSlot === shift?.to && shift.below > 0;
+    const getsUsers = before.members[node] === undefined && (versionSlot === main || isTarget);
     const hasPeers = before.ring.some((other) => versionSlotAt(before, other) === versionSlot);
     if (!getsUsers || !hasPeers || !this.isBusy(before, nowMs)) return view;
     const shares = view.slowStart ?? noSlowStart;
@@ -101,19 +120,27 @@ export class SlowStart {
     if (shares === undefined) return null;
     const targets = shares.shift < 1 ? membersOf(view, view.homing?.shift?.to).map(({ id }) => id) : [];
     const cold = view.ring.filter((node) => node in shares.nodes || targets.includes(node));
-    const isReturn = shares.shift === 1 && cold.every((node) => this.#returning.has(node));
-    const isDue = nowMs - this.#viewAtMs >= (isReturn ? returnStepMsMax : slowStartStepMsMax);
-    if (!isDue && !cold.every((node) => this.#reported.has(node))) return null;
+    const stepMs = nowMs - this.#viewAtMs;
+    if (stepMs < stepMsMax && !cold.every((node) => this.#reported.has(node))) return null;
     if (!this.isBusy(view, nowMs)) return withShares(view, noSlowStart);
-    const others = view.ring.filter((node) => !cold.includes(node)).map((node) => this.#busy.get(node) ?? 0);
+    // The cold processes may use as much more as is spare.
+    const coldCpu = cold.reduce((sum, node) => sum + (this.#loads.get(node)?.cpu ?? 0), 0);
+    const factor = Math.max(factorMin, 1 + Math.max(spareMin, this.#room.spare) / coldCpu);
+    const hasRoom =
+      this.#room.spare >= spareForStart || (this.#room.isCalm && (coldCpu <= spareMin || stepMs >= fullStepMsMin));
+    if (stepMs < stepMsMax && !(hasRoom && this.#keepUp(cold, view))) return null;
+    const raise = (share = 1): number =>
+      Math.min(share * factor, Math.max(share * factorMax, Math.min(share * firstFactorMax, slowStartShare)));
+    const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share]) => [node, raise(share)]));
+    return withShares(view, { nodes, shift: Math.min(1, raise(shares.shift)) });
+  }
+
+  #keepUp(cold: readonly NodeId[], { ring }: View): boolean {
+    const busyOf = (node: NodeId): number => this.#loads.get(node)?.busy ?? 0;
+    const others = ring.filter((node) => !cold.includes(node)).map(busyOf);
     // Users also gain from a move if their present nodes are busier than the new one.
     const limit = Math.max(keepsUpBelow, others.reduce((sum, busy) => sum + busy, 0) / Math.max(1, others.length));
-    const keepsUp = (node: string): boolean => isDue || (this.#busy.get(node as NodeId) ?? 0) <= limit;
-    if (!cold.every(keepsUp)) return null;
-    const nodes = Object.fromEntries(
-      Object.entries(shares.nodes).map(([node, share = 1]) => [node, (share < slowStartShare ? 4 : 2) * share]),
-    );
-    return withShares(view, { nodes, shift: Math.min(1, 2 * shares.shift) });
+    return cold.every((node) => busyOf(node) <= limit);
   }
 
   #recentRequests(nowMs: number): number {

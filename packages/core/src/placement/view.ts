@@ -142,6 +142,9 @@ export const familyOf = (id: SessionId): SessionFamily => id.slice(0, familyChar
 
 export const defaultPlacementRules: PlacementRules = { main: 0, shift: null, weights: {}, exceptions: [] };
 
+/** A deploy has moved some of the users, so its next group will soon outdate the view. */
+export const isMidShift = ({ homing }: View): boolean => (homing?.shift?.below ?? 0) % shiftBuckets > 0;
+
 /** The rules that place sessions in this view: the operator's, reduced by a slow start. */
 export function effectiveRulesOf({ homing = defaultPlacementRules, slowStart }: View): PlacementRules {
   if (slowStart === undefined) return homing;

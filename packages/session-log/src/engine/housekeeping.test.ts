@@ -1,19 +1,30 @@
-import type { NodeId, View } from '@limpet/core';
+import { defaultPlacementRules, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { lookupsPerTurn, lookupsPerTurnMin, turnMs } from './background-limits.ts';
-import { Housekeeping, type HousekeepingOptions } from './housekeeping.ts';
+import { Housekeeping, type HousekeepingOptions, yieldFrom, yieldMsMax } from './housekeeping.ts';
 
-const viewOf = (number: number) => ({ term: 1, number, copies: 2, leaving: [] as NodeId[] }) as unknown as View;
+/** Each number has another member. */
+const viewOf = (number: number, homing = defaultPlacementRules): View =>
+  ({
+    term: 1,
+    number,
+    homing,
+    copies: 2,
+    ring: ['n1'],
+    leaving: [],
+    members: { n1: { id: 'n1', incarnation: number } },
+  }) as unknown as View;
 const tableSize = 10;
 
 /** An index of so many entries, none of which needs work. To look at one takes `lookMs`. */
 function housekeepingOf(size: number, lookMs: number) {
-  const state = { nowMs: 0, looks: 0 };
+  const state = { nowMs: 0, looks: 0, waitMs: 0 };
   /** How often each entry was looked at. */
   const seen = new Array<number>(size).fill(0);
   const log = {
     size,
     own: { sessions: 0 },
+    room: { usage: { bytes: 0, liveBytes: 0, limitBytes: 1e9 } },
     visit(table: number, visit: (key: number) => void) {
       for (let at = 0; at < tableSize; at += 1) visit(table * tableSize + at);
       return (table + 1) % (size / tableSize);
@@ -25,7 +36,11 @@ function housekeepingOf(size: number, lookMs: number) {
       return null;
     },
   };
-  const housekeeping = new Housekeeping({ log, now: () => state.nowMs } as unknown as HousekeepingOptions);
+  const housekeeping = new Housekeeping({
+    log,
+    now: () => state.nowMs,
+    waitMs: () => state.waitMs,
+  } as unknown as HousekeepingOptions);
   /** `looks`: the entries that the turn has looked at. */
   const turn = (view: View, afterMs: number) => {
     state.nowMs += afterMs;
@@ -33,15 +48,39 @@ function housekeepingOf(size: number, lookMs: number) {
     const isBusy = housekeeping.step(view, true);
     return { looks: state.looks, isBusy };
   };
-  return { housekeeping, turn, seen };
+  return { housekeeping, turn, seen, state, usage: log.room.usage };
 }
 
-test('counts a small index at once after a view change, and a large one at the idle pace for a second', () => {
-  const [death, join] = [viewOf(1), viewOf(2)];
-  expect(housekeepingOf(1_000, 0).turn(death, 0)).toEqual({ looks: lookupsPerTurn, isBusy: true });
-  const { turn } = housekeepingOf(20_000, 0);
-  const turns = [turn(death, 0), turn(join, 600), turn(join, 999), turn(join, 1)];
-  expect(turns.map(({ isBusy }) => isBusy)).toEqual([false, false, false, true]);
+test('leaves a large index alone after a view change while requests wait, for a limited time', () => {
+  const [death, { turn, state }] = [viewOf(1), housekeepingOf(yieldFrom, 0)];
+  const looksAt = (waitMs: number, afterMs: number): number => {
+    state.waitMs = waitMs;
+    return turn(death, afterMs).looks;
+  };
+  expect([looksAt(9, 0), looksAt(0, 50), looksAt(9, 50)]).toEqual([0, lookupsPerTurn, 0]);
+  expect(looksAt(9, yieldMsMax)).toBe(lookupsPerTurn);
+});
+
+test('sweeps while requests wait if the index is small, or room is short', () => {
+  const [small, full] = [housekeepingOf(yieldFrom - tableSize, 0), housekeepingOf(yieldFrom, 0)];
+  full.usage.bytes = full.usage.liveBytes = full.usage.limitBytes;
+  for (const { turn, state } of [small, full]) {
+    state.waitMs = 9;
+    expect(turn(viewOf(1), 0).looks).toBe(lookupsPerTurn);
+  }
+});
+
+test('does not rest longer for views that move single users', () => {
+  const { turn, state } = housekeepingOf(yieldFrom, 0);
+  state.waitMs = 9;
+  turn(viewOf(1), 0);
+  expect(turn({ ...viewOf(1), number: 2 }, yieldMsMax).looks).toBe(lookupsPerTurn);
+});
+
+test('rests between the groups of a deploy, unless the deploy stands still', () => {
+  const { turn } = housekeepingOf(yieldFrom, 0);
+  const view = viewOf(1, { ...defaultPlacementRules, shift: { from: 0, to: 1, below: 1 } });
+  expect([turn(view, 0).looks, turn(view, yieldMsMax).looks]).toEqual([0, lookupsPerTurn]);
 });
 
 test('reaches every entry at the usual pace while views change twice a second', () => {

@@ -4,6 +4,7 @@ import {
   endedMarginMs,
   isCrowded,
   isHalfFull,
+  isMidShift,
   type Lifetimes,
   logKeptMs,
   type NodeId,
@@ -26,6 +27,8 @@ export interface HousekeepingOptions extends Lifetimes {
   readonly now: () => number;
   /** Whether the writer of this log has ended. */
   readonly hasEnded: (log: string) => boolean;
+  /** How long requests wait for this worker at present. */
+  readonly waitMs?: (() => number) | undefined;
 }
 
 /** What one round through the index has found. */
@@ -65,10 +68,10 @@ const [quietFactor, quietMsMin, quietMsMax, restShare] = [4, 3_000, 30_000, 1 / 
 /** The longest delay of a takeover after a view change. A crashed node is usually back by then, and takes over its sessions itself. */
 const takeOverAfterMsMax = 1_000;
 /**
- * From this many sessions on, the count keeps the idle pace during that delay: a faster one would take the processors from a node that
- * starts, and from its first users.
+ * For `yieldMsMax` after a view change, an index of at least `yieldFrom` entries is swept only while requests wait less than `shortWaitMs`,
+ * and not between the groups of a deploy. Requests take the sessions that they need by themselves.
  */
-const slowCountFrom = 5_000;
+export const [yieldMsMax, yieldFrom, shortWaitMs] = [6_000, 1_000, 2];
 
 /** The prefix of an id that determines its primary. */
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
@@ -86,8 +89,8 @@ export class Housekeeping {
   readonly #keys: Uint8Array[] = [];
   #restUntilMs = 0;
   #quietUntilMs = 0;
-  /** The end of the slow start of the current view's count; null if the index was small. */
-  #slowUntilMs: number | null = null;
+  #view: View | null = null;
+  #yieldUntilMs = 0;
   /** The rest of `lookupsPerTurn` after a turn that ran out of time. */
   #lookupsLeft = 0;
   #toTakeOver = 0;
@@ -110,7 +113,7 @@ export class Housekeeping {
 
   /** Does one slice; true when the next should follow soon. `isClear`: this worker knows all its sessions. */
   step(view: View, isClear: boolean): boolean {
-    const round = this.#roundOf(view, isClear);
+    const round = this.#mustWait(view) ? null : this.#roundOf(view, isClear);
     const { log, now } = this.#options;
     if (round === null) return false;
     const [size, sessions, untilMs] = [log.size, log.own.sessions, now() + sweepTurnMs];
@@ -127,9 +130,22 @@ export class Housekeeping {
     }
     const expired = Math.max(size - log.size, sessions - log.own.sessions);
     if (expired > lookups / 10) return true;
-    if (now() < (this.#slowUntilMs ?? 0)) return false;
     this.#lookupsLeft = wanted - lookups;
     return (round.isAwaited && this.done !== view) || lookups < wanted;
+  }
+
+  /** Whether requests come first. They never do while room is short. */
+  #mustWait(view: View): boolean {
+    const { log, now, waitMs } = this.#options;
+    const before = this.#view;
+    if (before !== view && (before === null || !differsOnlyInOverrides(before, view)))
+      this.#yieldUntilMs = now() + yieldMsMax;
+    this.#view = view;
+    // The next step of a slow start would outdate the count, and move again what has been copied.
+    const isStep = view.slowStart !== undefined && view.leaving.length === 0;
+    const mayYield = now() < this.#yieldUntilMs && log.size >= yieldFrom;
+    const yields = mayYield && (isMidShift(view) || (waitMs?.() ?? 0) >= shortWaitMs);
+    return (isStep || yields) && !isCrowded(log.room.usage);
   }
 
   /** Queues the keys of the next table. Returns false when the round has seen all tables. */
@@ -144,12 +160,9 @@ export class Housekeeping {
     const { log, now } = this.#options;
     const isCurrent = (round: SweepCounts | null) => round?.view === view && round.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
-    // The next step of a slow start would outdate the count, and move again what has been copied. Requests take the sessions that they need.
-    if (view.slowStart !== undefined && view.leaving.length === 0 && !isCrowded(log.room.usage)) return null;
     const isCounted = isCurrent(this.#last);
     if (isCounted && (now() < this.#restUntilMs || this.#isQuiet())) return null;
     this.#keys.length = 0;
-    this.#slowUntilMs = !isCounted && log.size >= slowCountFrom ? now() + takeOverAfterMsMax : null;
     const counts = { wraps: 0, primary: 0, buddy: 0, toTakeOver: 0, departed: 0 };
     const isAwaited = isClear && (this.done === null || !differsOnlyInOverrides(this.done, view));
     this.#round = {
@@ -186,8 +199,7 @@ export class Housekeeping {
     if (this.takenOver === view || (takesOver && mayLeaveRest && !hasMoved)) this.done = view;
     const pauseMs =
       isComplete && !takesOver && this.done !== view ? Math.min(takeOverAfterMsMax, toTakeOver / 2) : restMs;
-    this.#restUntilMs = this.#slowUntilMs ?? this.#options.now() + pauseMs;
-    this.#slowUntilMs = null;
+    this.#restUntilMs = this.#options.now() + pauseMs;
     const nowMs = this.#options.now();
     const quietMs = Math.min(Math.max(quietFactor * (nowMs - round.sinceMs), quietMsMin), quietMsMax);
     const isQuiet = takesOver && !round.hasWorked && toTakeOver + round.departed === 0;

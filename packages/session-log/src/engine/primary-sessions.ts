@@ -71,6 +71,8 @@ export interface LogEngineOptions {
   readonly bounds?: RequestLogBounds;
   /** Called repeatedly once this worker has taken over its sessions of the view. */
   readonly done: (view: View) => void;
+  /** How long requests wait for this worker at present. Default: not at all. */
+  readonly waitMs?: () => number;
   /** Calls `act` every `ms`, and returns a function that stops it. Default: the process's shared timer. */
   readonly every?: (ms: number, act: () => void) => () => void;
 }

@@ -140,7 +140,6 @@ function failOver(cluster: ClusterContext, worker: WorkerProcess, observed: Obse
   if (cluster.phase === 'stopping' && cluster.balancers.processes.length === 0) return;
   const { death } = observed;
   cluster.health.step({ kind: 'died', death });
-  worker.slot.diedUnderLoad = cluster.views.isBusy;
   if (death.cause === 'self') countCrash(cluster, death.node);
   if (cluster.views.settled) cluster.losses.markRestored();
   const published = findRemoval(stepMembership(cluster, { kind: 'died', death }));

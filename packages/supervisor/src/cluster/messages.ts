@@ -1,9 +1,10 @@
-import { formatAddress, LimpetError, Repository } from '@limpet/core';
+import { formatAddress, LimpetError, type ProcessUsage, Repository } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
+import type { NodeSlot } from '../processes/slot.ts';
 import type { ClusterContext } from './context.ts';
 import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
@@ -108,9 +109,12 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       stepMembership(cluster, { kind: 'done', node, incarnation, view: message.view });
       advanceRestarts(cluster);
       return;
-    case 'load':
-      stepMembership(cluster, { ...message, node });
+    case 'load': {
+      const { headroom } = cluster.environment;
+      const room = { spare: headroom.measureSpare(performance.now()), isCalm: headroom.isCalm };
+      stepMembership(cluster, { ...message, node, cpu: headroom.cpuOf(node), ...room });
       return;
+    }
     case 'beat':
       worker.debuggerPort = message.debuggerPort;
       cluster.health.step({ kind: 'beat', node, incarnation, inspected: message.inspected });
@@ -119,6 +123,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       const { kind: _, ...stats } = message;
       if (stats.log !== undefined) cluster.logWatch?.record(stats.log, worker.stats.log, performance.now());
       worker.stats = stats;
+      if (stats.use !== undefined) recordUsage(cluster, node, stats.use);
       publishCutOff(cluster);
       cluster.appSessions.record(cluster.workers.all);
       publishUserMemory(cluster);
@@ -181,6 +186,7 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
     case 'traffic': {
       const before = cluster.figures.balancerRequests(peer.name);
       cluster.figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
+      recordUsage(cluster, peer.name, message.use);
       cluster.versionTotals.skipInherited(peer.name, peer.incarnation, message.nodes);
       stepMembership(cluster, { kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
       cluster.balancers.refusals.record(message.refusals);
@@ -226,4 +232,11 @@ async function answer(
     const { code, detail } = error instanceof LimpetError ? error : badCommand(reasonOf(error));
     peer.send({ kind: 'answer', sequence, ok: false, body: { code, detail } });
   }
+}
+
+function recordUsage({ environment, views, workers, desired }: ClusterContext, name: string, use: ProcessUsage): void {
+  const isComing = ({ id, worker, givenUp }: NodeSlot): boolean =>
+    desired.wants(id) && !givenUp && (worker === null || worker.readyAt === null);
+  const isSteady = views.settled && !workers.slots.some(isComing);
+  environment.headroom.record(name, use, { isBusy: views.isBusy, isSteady }, performance.now());
 }

@@ -1,5 +1,6 @@
 import {
   type Death,
+  differsOnlyInOverrides,
   type FromSupervisor,
   Membership,
   type MembershipEffect,
@@ -32,6 +33,7 @@ export class ViewLoop {
   readonly #control: ControlServer;
   readonly #warn: (why: string) => void;
   #membership: Membership | null = null;
+  #placedAtMs = 0;
   #settled: Extract<FromSupervisor, { readonly kind: 'settled' }> | null = null;
 
   constructor(options: ViewLoopOptions, history: ViewHistory, control: ControlServer, warn: (why: string) => void) {
@@ -62,6 +64,11 @@ export class ViewLoop {
     return this.#membership?.isBusy(performance.now()) ?? false;
   }
 
+  /** The time since the last view that has moved more than single users. */
+  get placedForMs(): number {
+    return performance.now() - this.#placedAtMs;
+  }
+
   /** Every member has taken over its sessions in the present view. */
   get settled(): boolean {
     return this.#settled !== null || this.#options.wanted.length === 0;
@@ -79,6 +86,7 @@ export class ViewLoop {
       if (effect.kind !== 'publish') return effect;
       const before = current;
       current = effect.view;
+      if (before === null || !differsOnlyInOverrides(before, current)) this.#placedAtMs = performance.now();
       return { ...effect, before, ...this.#publish(effect.view, effect.deaths, before === null) };
     });
   }

@@ -23,8 +23,6 @@ export class NodeSlot {
   /** Why it is down; null while it is not. */
   reason: Reason | null = null;
   givenUp = false;
-  /** Its last worker has died in a busy cluster, whose requests come before the start of the next. */
-  diedUnderLoad = false;
   /** It is started when fewer other nodes are starting. */
   isQueued = false;
   /** The node is new, or an operator has restarted it, so its next worker may run other code than the last one. */

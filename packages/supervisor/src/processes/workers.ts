@@ -6,7 +6,7 @@ import { type DesiredStateFile, nodesOf, numberInstances, versionAt } from '../s
 import type { ExitStatus } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStart } from './failed-starts.ts';
-import { watchIdleProcessors } from './idle-processors.ts';
+import type { StartCause } from './headroom.ts';
 import { workerLaunch } from './launch-specs.ts';
 import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
@@ -21,11 +21,9 @@ const concurrentStartsMax = Math.max(1, Math.floor(availableProcessors() / 2));
 const startStepMs = 2_000;
 /** Where children cannot be seen, a first start that takes this long gets a hint. */
 const slowStartMs = 10_000;
-/** A worker returns to a busy cluster when so many processors have been idle during one check, or else after `idleWaitMsMax`. */
-const idleProcessorsMin = 0.6;
-const idleCheckMs = 200;
-const idleWaitMsMax = 2_000;
-/** The most by which a worker that returns to a busy cluster may prolong its start. */
+/** How often a start that waits for room looks again. */
+const roomCheckMs = 200;
+/** The most by which a worker that starts beside the workers of a busy cluster may prolong its start. */
 const yieldMsMax = 15_000;
 /** Different hints that are shown. */
 const warningsMax = 100;
@@ -48,6 +46,8 @@ export class Workers {
   readonly #overdueFirsts = new Map<string, WorkerProcess>();
   #isStopping = false;
   #isHeld = false;
+  /** Set while the next queued node waits for room. */
+  #queueWait: { readonly sinceMs: number; readonly timer: NodeJS.Timeout } | null = null;
 
   constructor(
     environment: ProcessEnvironment,
@@ -205,7 +205,6 @@ export class Workers {
     worker.slot.failedStarts.clear();
     this.#overdueFirsts.delete(worker.slot.version.name);
     worker.slot.reason = null;
-    worker.slot.diedUnderLoad = false;
     worker.slot.expectsNewCode = false;
   }
 
@@ -215,6 +214,7 @@ export class Workers {
     worker.slot.output.finish();
     if (worker.readyAt === null) worker.startOutput.fail();
     worker.slot.worker = null;
+    this.#environment.headroom.forget(worker.slot.id);
   }
 
   /** Lets the next workers run the app's code, and starts the next nodes. Call when a worker has connected, become ready or ended. */
@@ -231,7 +231,7 @@ export class Workers {
       if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = performance.now();
       // The app may read its number as soon as it runs.
       this.sendInstanceNumbers();
-      const mayYield = this.#mayReturnLater(worker.slot);
+      const mayYield = this.#environment.headroom.isBusy && this.#hasReadyWorker;
       const yieldMs = mayYield ? Math.min(yieldMsMax, this.#environment.options.readyTimeoutMs / 4) : 0;
       this.#environment.control.send(worker.running.entry, { kind: 'run', yieldMs });
     }
@@ -259,7 +259,13 @@ export class Workers {
     if (this.#isHeld) return;
     const starting = this.all.filter(({ readyAt }) => readyAt === null).length;
     const room = this.all.length > starting ? Math.max(0, concurrentStartsMax - starting) : this.slots.length;
-    for (const slot of this.slots.filter(({ isQueued }) => isQueued).slice(0, room)) this.start(slot);
+    const next = this.slots.filter(({ isQueued }) => isQueued).slice(0, room);
+    const sinceMs = this.#queueWait?.sinceMs ?? performance.now();
+    clearTimeout(this.#queueWait?.timer);
+    this.#queueWait = null;
+    if (next.length > 0 && !this.#mayStart('queued', sinceMs))
+      this.#queueWait = { sinceMs, timer: setTimeout(() => this.#startQueued(), roomCheckMs).unref() };
+    else for (const slot of next) this.start(slot);
   }
 
   /** Schedules the node's next start after a failure, or gives the node up. `worker`: the one that has ended, if one was started. */
@@ -295,24 +301,24 @@ export class Workers {
     }
     const { delayMs } = decision;
     if (readyAt === null) emit({ kind: 'start-failed', ...about, incarnation: slot.incarnation, retryMs: delayMs });
-    if (readyAt !== null && delayMs === 0 && this.#mayReturnLater(slot)) this.#startWhenIdle(slot, 0);
-    else slot.restarts.schedule(readyAt === null ? delayMs : Math.max(delayMs, takeOverMs), () => this.start(slot));
+    if (readyAt === null) slot.restarts.schedule(delayMs, () => this.start(slot));
+    else slot.restarts.schedule(Math.max(delayMs, takeOverMs), () => this.#returnWhenRoom(slot, nowMs));
     return 'scheduled';
   }
 
-  /** The node has died in a busy cluster, and others serve its users. */
-  #mayReturnLater(slot: NodeSlot): boolean {
-    return slot.diedUnderLoad && this.all.some(({ readyAt }) => readyAt !== null);
+  get #hasReadyWorker(): boolean {
+    return this.all.some(({ readyAt }) => readyAt !== null);
+  }
+
+  /** A start has to wait for room only while other workers serve. */
+  #mayStart(cause: StartCause, sinceMs: number): boolean {
+    return !this.#hasReadyWorker || this.#environment.headroom.allowsStart(cause, sinceMs, performance.now());
   }
 
   /** Right after a death the survivors need the processors, for their new users and for code that they have not run before. */
-  #startWhenIdle(slot: NodeSlot, waitedMs: number): void {
-    const idleProcessors = watchIdleProcessors();
-    slot.restarts.schedule(idleCheckMs, () => {
-      const mayWait = waitedMs + idleCheckMs < idleWaitMsMax && this.#mayReturnLater(slot);
-      if (mayWait && idleProcessors() < idleProcessorsMin) this.#startWhenIdle(slot, waitedMs + idleCheckMs);
-      else this.start(slot);
-    });
+  #returnWhenRoom(slot: NodeSlot, diedAtMs: number): void {
+    if (this.#mayStart('death', diedAtMs)) this.start(slot);
+    else slot.restarts.schedule(roomCheckMs, () => this.#returnWhenRoom(slot, diedAtMs));
   }
 
   /** Ends a worker that is not ready in time. `spentMs`: the part of the ready timeout that is over. */

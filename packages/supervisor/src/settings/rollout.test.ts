@@ -1,13 +1,13 @@
-import { nodeIdAt, shiftBuckets } from '@limpet/core';
+import { fullStepMsMin, nodeIdAt, shiftBuckets, stepMsMax } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from './desired-state.ts';
 import {
   type ChangeoverFacts,
   decideChangeover,
   decideRollout,
+  type MoveFacts,
   nextVersionSlot,
   placementRulesOf,
-  type RolloutFacts,
 } from './rollout.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
@@ -18,7 +18,16 @@ const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
   sinceMs,
   part,
 });
-const fine: RolloutFacts = { nowMs: 1_000, isTargetReady: true, failure: null, isSettled: true, isSourceDown: false };
+const fine: MoveFacts = {
+  nowMs: 1_000,
+  isTargetReady: true,
+  failure: null,
+  isSettled: true,
+  isSourceDown: false,
+  stepMs: 0,
+  hasRoom: true,
+  isCalm: true,
+};
 const version = (name: string, versionSlot: number): AppVersion => ({
   name,
   arm: versionSlot,
@@ -58,6 +67,20 @@ describe('rollout', () => {
   test('waits until the earlier moves are complete', () => {
     expect(decideRollout(under(0.5), true, { ...fine, nowMs: 99_000, isSettled: false })).toEqual({ kind: 'wait' });
     expect(decideRollout(under(1), true, { ...fine, isSettled: false })).toEqual({ kind: 'wait' });
+  });
+
+  test('moves the next group of a large cluster before the last one has settled, but does not stop the old nodes', () => {
+    const unsettled = { ...fine, nowMs: 12_000, isSettled: false, stepMs: fullStepMsMin };
+    expect(decideRollout(under(0.5), true, unsettled)).toEqual({ kind: 'go', part: 0.6 });
+    expect(decideRollout(under(0.5), true, { ...unsettled, stepMs: null })).toEqual({ kind: 'wait' });
+    expect(decideRollout(under(1), true, unsettled)).toEqual({ kind: 'wait' });
+  });
+
+  test('stands still while requests wait on a full machine, and then does not make up for the lost time', () => {
+    const late = { ...fine, nowMs: 99_000, hasRoom: false, stepMs: stepMsMax - 1 };
+    expect(decideRollout(under(0.5), true, { ...late, isCalm: false })).toEqual({ kind: 'wait' });
+    expect(decideRollout(under(0.5), true, late)).toEqual({ kind: 'go', part: 0.6 });
+    expect(decideRollout(under(0.5), true, { ...late, isCalm: false, stepMs: stepMsMax }).kind).toBe('go');
   });
 
   test('moves all users at once without a duration', () => {

@@ -1,9 +1,18 @@
-import { type NodeId, type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
+import {
+  fullStepMsMin,
+  type NodeId,
+  type PlacementOverride,
+  type PlacementRules,
+  shiftBuckets,
+  stepMsMax,
+} from '@limpet/core';
 import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout } from './desired-state.ts';
 import { successorsOf } from './kept-versions.ts';
 
 /** Users move in this many groups, with one view each, so that few sessions move at a time. */
 const groups = 20;
+/** A cluster without spare processors does not make up for lost time: one step moves only the groups of this much of the schedule. */
+const scheduleStepMs = 1_500;
 
 export interface RolloutFacts {
   /** Milliseconds since the epoch. */
@@ -18,6 +27,15 @@ export interface RolloutFacts {
   readonly isSourceDown: boolean;
 }
 
+export interface MoveFacts extends RolloutFacts {
+  /** The age of the view with the last step; null while that step is not published, or has a slow start. */
+  readonly stepMs: number | null;
+  /** The cluster is quiet, or the machine has spare processors. */
+  readonly hasRoom: boolean;
+  /** Requests wait no longer than usual. */
+  readonly isCalm: boolean;
+}
+
 export type RolloutStep =
   | { readonly kind: 'wait' }
   /** Moves users until this share, 0 to 1, is on the new version. */
@@ -29,16 +47,26 @@ export type RolloutStep =
   | { readonly kind: 'back'; readonly why: string };
 
 /** `hasNodes`: the old version still has nodes in the desired state. */
-export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: RolloutFacts): RolloutStep {
+export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: MoveFacts): RolloutStep {
   if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
   if (facts.failure !== null) return { kind: 'back', why: facts.failure };
-  if (!facts.isTargetReady || !facts.isSettled) return { kind: 'wait' };
+  if (!facts.isTargetReady || !mayGoOn(rollout, facts)) return { kind: 'wait' };
   if (rollout.part === 1) return { kind: 'leave' };
   const { overMs, sinceMs } = rollout;
   if (overMs === 0) return { kind: 'go', part: 1 };
   const due = 1 + Math.floor((groups * (facts.nowMs - (sinceMs ?? facts.nowMs))) / overMs);
-  const part = Math.min(1, due / groups);
+  const most = facts.hasRoom
+    ? groups
+    : Math.round(rollout.part * groups) + Math.ceil((groups * scheduleStepMs) / overMs);
+  const part = Math.min(groups, due, most) / groups;
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
+}
+
+/** Between the first and the last group nothing has to settle: a session moves when its user clicks, and the rest move at the end. */
+function mayGoOn({ part }: MoveRollout, { isSettled, stepMs, hasRoom, isCalm }: MoveFacts): boolean {
+  if (part === 0 || part === 1) return isSettled;
+  if (stepMs === null) return false;
+  return hasRoom ? isSettled || stepMs >= fullStepMsMin : stepMs >= (isCalm ? fullStepMsMin : stepMsMax);
 }
 
 export interface ChangeoverFacts extends Pick<RolloutFacts, 'failure' | 'isSettled' | 'isSourceDown'> {

@@ -63,6 +63,21 @@ test('runs the other tasks when one throws, and leaves its error uncaught', asyn
   expect(new Set(uncaught)).toEqual(new Set([failure]));
 });
 
+test('reports a wait while its turns come late, and none in an idle cluster', async () => {
+  const pace = new Pace();
+  let turns = 0;
+  const block = (): void => {
+    turns += 1;
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 90);
+  };
+  ends.push(pace.every(50, block));
+  expect(pace.waitMs).toBe(0);
+  await vi.waitFor(() => expect(turns).toBeGreaterThan(4), 10_000);
+  expect(pace.waitMs).toBeGreaterThan(20);
+  pace.setIdle(true);
+  expect(pace.waitMs).toBe(0);
+});
+
 describe('an idle pace', () => {
   afterEach(() => void vi.useRealTimers());
 

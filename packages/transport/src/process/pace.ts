@@ -2,6 +2,8 @@
 const turnMs = 50;
 /** The same in an idle cluster. These turns expire sessions and report memory; nothing that a user waits for depends on them. */
 export const idleTurnMs = 10_000;
+/** The weight of the last turn in the mean delay. */
+const lastTurnWeight = 1 / 4;
 
 interface PeriodicTask {
   readonly ms: number;
@@ -24,11 +26,17 @@ export class Pace {
   /** When the next turn should come, on the monotonic clock. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lagMs = 0;
+  #waitMs = 0;
   /** The last turn came late, or the process has been idle, in which case no turn shows a delay. */
   #wasLate = true;
 
   get isIdle(): boolean {
     return this.#isIdle;
+  }
+
+  /** The mean delay of the last turns. A request waits about as long before this process reads it. */
+  get waitMs(): number {
+    return this.#isIdle ? 0 : this.#waitMs;
   }
 
   /** Whether what is read now may have waited long for the event loop. */
@@ -103,8 +111,10 @@ export class Pace {
     this.#timer = setInterval(() => {
       const nowMs = performance.now();
       // The kernel lets a long timer be late by a share of its length, which is no delay of the event loop.
-      if (!this.#isIdle) this.#lagMs = Math.max(this.#lagMs, nowMs - this.#dueAtMs);
-      this.#wasLate = this.#isIdle || nowMs - this.#dueAtMs > turnMs;
+      const lateMs = this.#isIdle ? 0 : Math.max(0, nowMs - this.#dueAtMs);
+      this.#lagMs = Math.max(this.#lagMs, lateMs);
+      this.#waitMs += lastTurnWeight * (lateMs - this.#waitMs);
+      this.#wasLate = this.#isIdle || lateMs > turnMs;
       this.#dueAtMs = nowMs + ms;
       this.#runTurn();
     }, ms).unref();

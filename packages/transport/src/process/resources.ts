@@ -85,6 +85,11 @@ export function watchUsage(pace: Pace = processPace): () => ProcessUsage {
   readMemory();
   return () => {
     const { user, system } = process.cpuUsage();
-    return { cpuMs: (user + system) / 1000, memoryBytes: readMemory(), loopLagMs: pace.consumeLagMs() };
+    return {
+      cpuMs: (user + system) / 1000,
+      memoryBytes: readMemory(),
+      loopLagMs: pace.consumeLagMs(),
+      waitMs: pace.waitMs,
+    };
   };
 }

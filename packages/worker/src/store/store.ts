@@ -98,6 +98,7 @@ export function openLogStore(
     now: clusterClock(welcome.clockZeroMs),
     limits: welcome.sessionLimits,
     done: (view) => done(view, engine.took),
+    waitMs: () => processPace.waitMs,
   });
   if (views.current !== null) engine.enter(views.current);
   views.subscribe((fresh) => {

@@ -1,4 +1,4 @@
-import { type NodeId, unreachable } from '@limpet/core';
+import { type NodeId, spareForStart, stepMsMax, unreachable } from '@limpet/core';
 import { ownReason, type Reason } from '../../base/events.ts';
 import type { AppVersion, MoveRollout } from '../../settings/desired-state.ts';
 import { decideRollout } from '../../settings/rollout.ts';
@@ -19,22 +19,29 @@ import {
 // A rollout of the kind `move`: users go to another version in steps. Its rollback is a move in the other direction.
 
 export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void {
-  const { desired, views, workers } = cluster;
+  const { desired, views, workers, environment } = cluster;
   const from = desired.versionNamed(rollout.from);
   const to = desired.versionNamed(rollout.to);
   const failure = findFailure(cluster, to);
   const wanted = to.nodes.filter((node) => desired.wants(node));
   const isInRing = (node: NodeId): boolean => views.ring.includes(node);
+  const isPublished = isPlacementPublished(cluster);
+  const hasRoom = !views.isBusy || environment.headroom.measureSpare(performance.now()) >= spareForStart;
   const step = decideRollout(rollout, from.nodes.length > 0, {
     nowMs: Date.now(),
     // A rollback needs only one node of the main version. A rollout needs all nodes of the new one.
     isTargetReady: to === desired.main ? wanted.some(isInRing) : wanted.every(isInRing),
     failure: failure?.text ?? null,
-    isSettled: views.settled && isPlacementPublished(cluster),
+    isSettled: views.settled && isPublished,
+    stepMs: isPublished && views.view?.slowStart === undefined ? views.placedForMs : null,
+    hasRoom,
+    isCalm: environment.headroom.isCalm,
     isSourceDown: !workers.slots.some(({ version }) => version.name === from.name),
   });
   switch (step.kind) {
     case 'wait':
+      if (!hasRoom && isOverdue(rollout))
+        workers.warnOnce(`the users move to ${to.name} more slowly than --over says, because no processor is spare`);
       return;
     case 'go':
       desired.change({ rollout: { ...rollout, part: step.part, sinceMs: rollout.sinceMs ?? Date.now() } });
@@ -54,6 +61,10 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
       unreachable(step);
   }
 }
+
+/** Users are still to move, although their time has been over for longer than a step. */
+const isOverdue = ({ part, sinceMs, overMs }: MoveRollout): boolean =>
+  part < 1 && sinceMs !== null && Date.now() > sinceMs + overMs + stepMsMax;
 
 export function rollBack(cluster: ClusterContext, version: AppVersion, why: Reason): void {
   const { name: main } = cluster.desired.main;
