@@ -53,10 +53,12 @@ async function measure(port, { users, query, polls = 0, forMs = 12_000 }) {
     return `some users still wait after ${(forMs + hangMs) / 1_000} s`;
   }
   const [{ waits, failed, tookMs }, visits] = result;
+  if (waits.length === 0) return `no click was served, and ${failed} failed`;
   const perSecond = (1_000 * waits.length) / tookMs;
   const [fairMs, slowestMs] = [(1_000 * users) / perSecond, percentile(waits, 1)];
   const figures = [slowestMs.toFixed(0), fairMs.toFixed(0), `${(slowestMs / fairMs).toFixed(1)} ×`];
-  return [...figures, perSecond.toFixed(0), failed, percentile(visits, 1).toFixed(0)].map(column).join('');
+  const others = visits.every(Number.isFinite) ? percentile(visits, 1).toFixed(0) : 'some fail';
+  return [...figures, perSecond.toFixed(0), failed, others].map(column).join('');
 }
 
 const column = (text) => String(text).padStart(12);

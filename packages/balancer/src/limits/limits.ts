@@ -30,6 +30,8 @@ export const queueMax = 1_024;
 export const spareConnectionsMax = 16;
 /** If a request on a new connection has no response after this time, the queue stands still until its worker has accepted the connection. */
 export const acceptWaitMs = 20;
+/** While the rate of a node's requests is limited, its queue sends them at this interval. */
+export const rateCheckMs = 20;
 /** From this length of its turns on, the balancer cannot accept a crowd in time at one connection in each. */
 export const longTurnMs = 2;
 /** Requests wait this long at most while the balancer accepts a backlog of connections. */

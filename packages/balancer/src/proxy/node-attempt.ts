@@ -65,6 +65,7 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
 
   override head(head: ResponseHead): void {
     this.#hasHead = true;
+    this.#node.queue.countResponse();
     this.#node.queue.leave(this.#ticket);
     super.head(head);
   }

@@ -50,6 +50,11 @@ export class SendWindow {
     return 2 * this.#open.unread > this.#size;
   }
 
+  /** Whether a ping runs, and an earlier one has shown that the worker has read the requests of this batch. */
+  isBeforePing(batch: Batch): boolean {
+    return this.#pinged !== null && batch !== this.#pinged && batch !== this.#open;
+  }
+
   /** Counts a request until `leave`, or until a ping that begins later has ended. */
   enter(isOnNewConnection: boolean): Batch {
     const batch = this.#open;

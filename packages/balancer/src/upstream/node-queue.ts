@@ -1,5 +1,6 @@
 import { connect } from 'node:net';
-import { acceptWaitMs, checkMs, spareConnectionsMax } from '../limits/limits.ts';
+import { acceptWaitMs, checkMs, rateCheckMs, spareConnectionsMax } from '../limits/limits.ts';
+import { SendRate } from '../rules/send-rate.ts';
 import { type Batch, SendWindow } from '../rules/send-window.ts';
 import { standingMs, Waiter, WaitingLine } from '../rules/waiting-line.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
@@ -52,12 +53,14 @@ export class NodeQueue {
   readonly #node: QueuedNode;
   readonly #line = new WaitingLine<QueueTicket>();
   readonly #window = new SendWindow();
+  readonly #rate = new SendRate();
   /** No request is sent until the worker has accepted all new connections that carry one. */
   #isHeld = false;
   /** The last spare connections have all failed. Requests then open their own, so that each fails and is retried as usual. */
   #isRefusing = false;
   #holdTimer: NodeJS.Timeout | null = null;
   #timeoutTimer: NodeJS.Timeout | null = null;
+  #rateTimer: NodeJS.Timeout | null = null;
   /** Called when the next ping has ended. */
   readonly #afterRead: (() => void)[] = [];
   #isScheduled = false;
@@ -76,7 +79,8 @@ export class NodeQueue {
   /** Calls `begin` now or later. */
   enter(ticket: QueueTicket, { session, head, down, attempts }: RoutedRequest): void {
     const window = this.#window;
-    if (this.#line.isEmpty && !this.#isHeld && window.room > 0) {
+    const isInRate = !this.#rate.isLimited || this.#rate.allows(performance.now());
+    if (this.#line.isEmpty && !this.#isHeld && window.room > 0 && isInRate) {
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
       if (!isNew || !ticket.usesPool || window.unaccepted === 0) {
         this.#send(ticket, isNew, 0);
@@ -98,9 +102,14 @@ export class NodeQueue {
   leave(ticket: QueueTicket): void {
     if (ticket.waiter !== null) this.#remove(ticket.waiter);
     if (ticket.batch === null) return;
+    if (this.#window.isBeforePing(ticket.batch)) this.#rate.countEnded();
     this.#window.leave(ticket.batch, ticket.isOnNewConnection);
     ticket.batch = null;
     this.#schedule();
+  }
+
+  countResponse(): void {
+    this.#rate.countResponse();
   }
 
   /** The client has left before its response began. */
@@ -128,6 +137,10 @@ export class NodeQueue {
     while (!this.#isHeld && window.room > 0) {
       const waiter = line.next(nowMs);
       if (waiter === null) break;
+      if (!this.#rate.allows(nowMs)) {
+        this.#rateTimer ??= setTimeout(() => this.#serveInRate(), rateCheckMs).unref();
+        return;
+      }
       const { item: ticket } = waiter;
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
       // Without a descriptor for a further connection, the request waits in the pool, which closes idle connections of others for it.
@@ -155,8 +168,16 @@ export class NodeQueue {
   #send(ticket: QueueTicket, isOnNewConnection: boolean, waitedMs: number): void {
     ticket.isOnNewConnection = isOnNewConnection;
     ticket.batch = this.#window.enter(isOnNewConnection);
+    if (this.#rate.isLimited) this.#rate.countSent();
     if (isOnNewConnection) this.#holdTimer ??= setTimeout(() => this.#holdIfUnaccepted(), acceptWaitMs).unref();
     ticket.attempt.begin(waitedMs);
+  }
+
+  /** The ping shows whether the worker keeps up with the rate. */
+  #serveInRate(): void {
+    this.#rateTimer = null;
+    this.serve();
+    this.#ping(0);
   }
 
   #holdIfUnaccepted(): void {
@@ -175,9 +196,12 @@ export class NodeQueue {
     if (this.#window.isPinging) return;
     const accepted = spare === 0 ? null : this.#node.pool.openSpare(spare);
     const afterRead = this.#afterRead.splice(0);
-    this.#window.beginPing(performance.now());
+    const beganAtMs = performance.now();
+    this.#window.beginPing(beganAtMs);
     ping(this.#node.endpoint, () => {
-      this.#window.endPing(performance.now());
+      const nowMs = performance.now();
+      this.#window.endPing(nowMs);
+      this.#rate.endPing(nowMs - beganAtMs, nowMs);
       this.#isRefusing = accepted?.() === 0;
       for (const act of afterRead) act();
       this.serve();
