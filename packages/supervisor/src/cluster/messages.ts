@@ -110,9 +110,9 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       advanceRestarts(cluster);
       return;
     case 'load': {
-      const { headroom } = cluster.environment;
-      const room = { spare: headroom.measureSpare(performance.now()), isCalm: headroom.isCalm };
-      stepMembership(cluster, { ...message, node, cpu: headroom.cpuOf(node), ...room });
+      const { spareCapacity } = cluster.environment;
+      const room = { spare: spareCapacity.measureSpare(performance.now()), isCalm: spareCapacity.isCalm };
+      stepMembership(cluster, { ...message, node, cpu: spareCapacity.cpuOf(node), ...room });
       return;
     }
     case 'beat':
@@ -238,5 +238,5 @@ function recordUsage({ environment, views, workers, desired }: ClusterContext, n
   const isComing = ({ id, worker, givenUp }: NodeSlot): boolean =>
     desired.wants(id) && !givenUp && (worker === null || worker.readyAt === null);
   const isSteady = views.settled && !workers.slots.some(isComing);
-  environment.headroom.record(name, use, { isBusy: views.isBusy, isSteady }, performance.now());
+  environment.spareCapacity.record(name, use, { isBusy: views.isBusy, isSteady }, performance.now());
 }

@@ -7,7 +7,7 @@ import { OutputFile, OutputFollower } from '../run-directory/output.ts';
 import { type PreviousProcessTable, ProcessTable } from '../run-directory/process-table.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import { DeathWatch } from './death-watch.ts';
-import { Headroom } from './headroom.ts';
+import { SpareCapacity } from './spare-capacity.ts';
 
 /** What every process of the cluster is started with and tracked by. */
 export class ProcessEnvironment {
@@ -23,7 +23,7 @@ export class ProcessEnvironment {
   readonly table: ProcessTable;
   readonly pace = new Pace();
   readonly watch = new DeathWatch(this.pace);
-  readonly headroom = new Headroom();
+  readonly spareCapacity = new SpareCapacity();
   readonly outputs = new OutputFollower(this.pace);
 
   constructor(

@@ -6,10 +6,10 @@ import { type DesiredStateFile, nodesOf, numberInstances, versionAt } from '../s
 import type { ExitStatus } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStart } from './failed-starts.ts';
-import type { StartCause } from './headroom.ts';
 import { workerLaunch } from './launch-specs.ts';
 import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
+import type { StartCause } from './spare-capacity.ts';
 import { findChildren, formatDirectStart, hasProc, mayBeServer } from './start-diagnosis.ts';
 import { StartOutput } from './start-output.ts';
 
@@ -214,7 +214,7 @@ export class Workers {
     worker.slot.output.finish();
     if (worker.readyAt === null) worker.startOutput.fail();
     worker.slot.worker = null;
-    this.#environment.headroom.forget(worker.slot.id);
+    this.#environment.spareCapacity.forget(worker.slot.id);
   }
 
   /** Lets the next workers run the app's code, and starts the next nodes. Call when a worker has connected, become ready or ended. */
@@ -231,7 +231,7 @@ export class Workers {
       if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = performance.now();
       // The app may read its number as soon as it runs.
       this.sendInstanceNumbers();
-      const mayYield = this.#environment.headroom.isBusy && this.#hasReadyWorker;
+      const mayYield = this.#environment.spareCapacity.isBusy && this.#hasReadyWorker;
       const yieldMs = mayYield ? Math.min(yieldMsMax, this.#environment.options.readyTimeoutMs / 4) : 0;
       this.#environment.control.send(worker.running.entry, { kind: 'run', yieldMs });
     }
@@ -312,7 +312,7 @@ export class Workers {
 
   /** A start has to wait for room only while other workers serve. */
   #mayStart(cause: StartCause, sinceMs: number): boolean {
-    return !this.#hasReadyWorker || this.#environment.headroom.allowsStart(cause, sinceMs, performance.now());
+    return !this.#hasReadyWorker || this.#environment.spareCapacity.allowsStart(cause, sinceMs, performance.now());
   }
 
   /** Right after a death the survivors need the processors, for their new users and for code that they have not run before. */

@@ -26,7 +26,7 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
   const wanted = to.nodes.filter((node) => desired.wants(node));
   const isInRing = (node: NodeId): boolean => views.ring.includes(node);
   const isPublished = isPlacementPublished(cluster);
-  const hasRoom = !views.isBusy || environment.headroom.measureSpare(performance.now()) >= spareForStart;
+  const hasRoom = !views.isBusy || environment.spareCapacity.measureSpare(performance.now()) >= spareForStart;
   const step = decideRollout(rollout, from.nodes.length > 0, {
     nowMs: Date.now(),
     // A rollback needs only one node of the main version. A rollout needs all nodes of the new one.
@@ -35,7 +35,7 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
     isSettled: views.settled && isPublished,
     stepMs: isPublished && views.view?.slowStart === undefined ? views.placedForMs : null,
     hasRoom,
-    isCalm: environment.headroom.isCalm,
+    isCalm: environment.spareCapacity.isCalm,
     isSourceDown: !workers.slots.some(({ version }) => version.name === from.name),
   });
   switch (step.kind) {

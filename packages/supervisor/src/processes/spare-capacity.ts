@@ -33,21 +33,21 @@ interface ProcessLoad {
   readonly waitMs: number;
 }
 
-export interface Machine {
+export interface MachineProcessors {
   /** The processors that the cluster may use, which a container can limit. */
   readonly processors: number;
   /** The time for which all of the machine's processors have been idle so far. */
   readIdleMs(): number;
 }
 
-const thisMachine: Machine = {
+const thisMachine: MachineProcessors = {
   processors: availableProcessors(),
   readIdleMs: () => cpus().reduce((sum, { times }) => sum + times.idle, 0),
 };
 
 /** Measures whether a cluster has room for work that no request waits for: the start of a worker, and the move of users to its cold code. */
-export class Headroom {
-  readonly #machine: Machine;
+export class SpareCapacity {
+  readonly #machine: MachineProcessors;
   readonly #loads = new Map<string, ProcessLoad>();
   #idle = { count: 0, idleMs: 0, atMs: Number.NEGATIVE_INFINITY };
   #usual = { waitMs: 0, atMs: Number.NEGATIVE_INFINITY };
