@@ -106,9 +106,16 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     for (const server of group.servers) await ask(server, 'CONFIG', 'SET', 'cluster-require-full-coverage', 'no');
     replica.signal('SIGSTOP');
     dead.signal('SIGKILL');
-    const late = await openNode(group.url, { timeoutMs: 1_500 });
-    ends.push(() => late.stop());
-    await until(() => isServed(late, there), 'a session of another master');
+    const start = async (): Promise<RepositoryEngine> => {
+      const node = await openNode(group.url, { timeoutMs: 1_500 });
+      ends.push(() => node.stop());
+      await until(() => isServed(node, there), 'a session of another master');
+      return node;
+    };
+    // Several nodes, because the library picks a server at random. One that waits for the dead master goes on only after `silentMs`.
+    const startedAtMs = performance.now();
+    const [late] = await Promise.all([start(), ...Array.from({ length: 7 }, start)]);
+    expect(performance.now() - startedAtMs).toBeLessThan(silentMs);
     await expect(read(late, away)).rejects.toThrow('does not respond');
     replica.signal('SIGCONT');
     await until(() => isServed(late, away), 'the successor');

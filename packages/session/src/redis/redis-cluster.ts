@@ -7,6 +7,8 @@ import type { RedisConnection } from './redis-contract.ts';
 
 /** After a master has been unreachable for this long, the library checks for a failover. */
 const refreshMs = 300;
+/** The library sends these commands to a random master or to all, whatever key is given, and would wait for a dead one. */
+const keyless = new Set(['TIME', 'INFO']);
 
 /** Connects to a Redis Cluster with node-redis. */
 export function connectCluster(
@@ -58,6 +60,11 @@ export function connectCluster(
     if (!reached.has(addressOf(node))) void findSuccessor(addressOf(node));
   });
 
+  const askAnyMaster = (words: Parameters<RedisConnection['send']>[2]): Promise<unknown> =>
+    Promise.any(client.masters.map(async (master) => (await reach(master)).sendCommand(words, replies))).catch(
+      (error: AggregateError) => Promise.reject(error.errors[0] ?? error),
+    );
+
   const calls = new LivenessProbes();
   return {
     tracking: {
@@ -67,7 +74,10 @@ export function connectCluster(
           .filter((master) => master.client?.isReady)
           .map((master) => [master.address, async (words) => (await reach(master)).sendCommand(words, replies)]),
     },
-    send: (key, isReadonly, words) => client.sendCommand(key, isReadonly, words, replies),
+    send: (key, isReadonly, words) =>
+      keyless.has(String(words[0])) && client.isReady
+        ? askAnyMaster(words)
+        : client.sendCommand(key, isReadonly, words, replies),
     // One reply is enough: an unresponsive master affects only its own sessions.
     ping: () =>
       Promise.any(
