@@ -62,7 +62,7 @@ test('lets a worker finish a heap snapshot, whether a signal or the app has aske
   await fetchOnce(`${cluster.url}/leak`);
   for (const [at, ask] of [
     () => process.kill(Number(pid), 'SIGUSR2'),
-    () => fetchOnce(`${cluster.url}/snapshot`),
+    () => fetchOnce(`${cluster.url}/snapshot`, { timeoutMs: 120_000 }),
   ].entries()) {
     await fetchOnce(cluster.url);
     const asked = ask();
