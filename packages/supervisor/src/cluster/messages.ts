@@ -234,9 +234,11 @@ async function answer(
   }
 }
 
-function recordUsage({ environment, views, workers, desired }: ClusterContext, name: string, use: ProcessUsage): void {
+function recordUsage(cluster: ClusterContext, name: string, use: ProcessUsage): void {
+  const { environment, views, workers, desired, overload } = cluster;
   const isComing = ({ id, worker, givenUp }: NodeSlot): boolean =>
     desired.wants(id) && !givenUp && (worker === null || worker.readyAt === null);
   const isSteady = views.settled && !workers.slots.some(isComing);
-  environment.spareCapacity.record(name, use, { isBusy: views.isBusy, isSteady }, performance.now());
+  const condition = { isBusy: views.isBusy, isSteady, isOverloaded: overload.isOverloaded };
+  environment.spareCapacity.record(name, use, condition, performance.now());
 }

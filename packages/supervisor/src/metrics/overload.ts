@@ -21,6 +21,10 @@ export class OverloadWatch {
   #seenAtMs = 0;
   #isAnnounced = false;
 
+  get isOverloaded(): boolean {
+    return this.#nodes.size > 0;
+  }
+
   /** Call for each report of a balancer. An overload is announced at its second report, when the queues of all busy nodes have stood. */
   record(
     report: readonly Pick<NodeCounters, 'node' | 'isOverloaded'>[],

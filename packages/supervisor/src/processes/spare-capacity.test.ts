@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { SpareCapacity, startWaitMsMax } from './spare-capacity.ts';
 
 const reportMs = 200;
+const usual = { isBusy: true, isSteady: false, isOverloaded: false };
 
 interface Situation {
   readonly waitMs?: number;
@@ -10,17 +11,18 @@ interface Situation {
   readonly cpu?: number;
   readonly isBusy?: boolean;
   readonly isSteady?: boolean;
+  readonly isOverloaded?: boolean;
 }
 
 /** Two workers, in a cluster that may use two processors. `pass` lets time go by, and returns the time. */
 function startCluster(): { readonly spareCapacity: SpareCapacity; pass(ms: number, situation: Situation): number } {
   let [nowMs, idleMs, cpuMs] = [0, 0, 0];
   const spareCapacity = new SpareCapacity({ processors: 2, readIdleMs: () => idleMs });
-  const pass = (ms: number, { waitMs = 1, idle = 0.2, cpu = 0.5, isBusy = true, isSteady = false }: Situation) => {
+  const pass = (ms: number, { waitMs = 1, idle = 0.2, cpu = 0.5, ...condition }: Situation) => {
     for (let passedMs = 0; passedMs < ms; passedMs += reportMs) {
       [nowMs, idleMs, cpuMs] = [nowMs + reportMs, idleMs + idle * reportMs, cpuMs + cpu * reportMs];
       for (const node of ['n1', 'n2'])
-        spareCapacity.record(node, { cpuMs, waitMs, memoryBytes: 0, loopLagMs: 0 }, { isBusy, isSteady }, nowMs);
+        spareCapacity.record(node, { cpuMs, waitMs, memoryBytes: 0, loopLagMs: 0 }, { ...usual, ...condition }, nowMs);
       spareCapacity.measureSpare(nowMs);
     }
     return nowMs;
@@ -46,12 +48,20 @@ test('starts the next worker of a deploy at once, unless the last start has made
 
 test.each<[string, number, Situation]>([
   ['processors are idle', 200, { idle: 1 }],
+  ['other programs leave an overloaded cluster little of the machine', 200, { idle: 0, cpu: 0.3, isOverloaded: true }],
   ['few requests come', 200, { isBusy: false }],
   ['it has waited long enough', startWaitMsMax, {}],
 ])('starts a worker although requests wait, if %s', (_, ms, situation) => {
   const { spareCapacity, pass } = startCluster();
   const diedAtMs = pass(10_000, { isSteady: true });
   expect(spareCapacity.allowsStart('death', diedAtMs, pass(ms, { waitMs: 50, ...situation }))).toBe(true);
+});
+
+test('starts no worker early for an overloaded cluster that fills the machine itself', () => {
+  const { spareCapacity, pass } = startCluster();
+  const diedAtMs = pass(10_000, { isSteady: true });
+  const nowMs = pass(2_000, { waitMs: 50, idle: 0, cpu: 0.6, isOverloaded: true });
+  expect(spareCapacity.allowsStart('death', diedAtMs, nowMs)).toBe(false);
 });
 
 test('compares the wait with that of the last steady time, so an app with slow pages is calm', () => {

@@ -23,6 +23,8 @@ export interface ClusterCondition {
   readonly isBusy: boolean;
   /** No node is missing and no users move, so the present wait is the usual one. */
   readonly isSteady: boolean;
+  /** Requests have stood in a node's queue for a second. */
+  readonly isOverloaded: boolean;
 }
 
 interface ProcessLoad {
@@ -52,6 +54,7 @@ export class SpareCapacity {
   #idle = { count: 0, idleMs: 0, atMs: Number.NEGATIVE_INFINITY };
   #usual = { waitMs: 0, atMs: Number.NEGATIVE_INFINITY };
   #isBusy = false;
+  #isOverloaded = false;
 
   constructor(machine = thisMachine) {
     this.#machine = machine;
@@ -61,10 +64,11 @@ export class SpareCapacity {
   record(
     name: string,
     { cpuMs, waitMs = 0 }: ProcessUsage,
-    { isBusy, isSteady }: ClusterCondition,
+    { isBusy, isSteady, isOverloaded }: ClusterCondition,
     nowMs: number,
   ): void {
     this.#isBusy = isBusy;
+    this.#isOverloaded = isOverloaded;
     const last = this.#loads.get(name);
     if (last !== undefined && nowMs - last.atMs < measureMs) return;
     // The next process of a node counts from 0 again.
@@ -117,6 +121,8 @@ export class SpareCapacity {
       this.#idle = { count: sinceMs > reportLifeMs ? 0 : (idleMs - this.#idle.idleMs) / sinceMs, idleMs, atMs: nowMs };
     }
     const used = this.#sum(({ cpu }) => cpu);
-    return Math.max(0, Math.min(this.#idle.count, this.#machine.processors - used));
+    const unused = this.#machine.processors - used;
+    // If other programs fill the machine, a further worker gets its share of their time. An overloaded cluster needs that.
+    return this.#isOverloaded && unused > used ? unused : Math.max(0, Math.min(this.#idle.count, unused));
   }
 }
