@@ -9,7 +9,8 @@ import { beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
-import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
+import { waitUntil } from '../support/wait-until.ts';
+import { readMetric, times, untilInFlight } from './busy.ts';
 
 const app = fileURLToPath(new URL('busy-app.mjs', import.meta.url));
 let cluster: SpawnedCluster;
@@ -40,19 +41,6 @@ async function block({ folder }: SpawnedCluster, user: Client): Promise<() => Pr
     return response;
   };
 }
-
-async function readMetric({ adminUrl }: SpawnedCluster, name: string): Promise<number> {
-  const lines = (await fetchOnce(`${adminUrl}/metrics`)).body.split('\n');
-  return lines.reduce((sum, line) => sum + (line.startsWith(`${name}{`) ? Number(line.split(' ').at(-1)) : 0), 0);
-}
-
-const untilInFlight = (at: SpawnedCluster, count: number): Promise<boolean> =>
-  waitUntil(async () => (await readMetric(at, 'limpet_requests_in_flight')) === count, {
-    what: `${count} requests in flight`,
-    every: statusEveryMs,
-  });
-
-const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
 
 test('holds no long poll back, however many there are', async () => {
   const polls = await Promise.all(times(700, (at) => send(`GET /poll?name=poll${at}`)));

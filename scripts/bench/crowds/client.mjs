@@ -1,13 +1,24 @@
 // A client that costs little, because it shares the processors with what it measures. It expects small responses with a Content-Length.
-import { connect } from 'node:net';
+import net from 'node:net';
+import tls from 'node:tls';
+
+const secureContext = tls.createSecureContext({ ca: [] });
+
+/** Each connection with TLS makes a full handshake, as that of a new visitor does. */
+function connect({ protocol, port }) {
+  const place = { port: Number(port), host: '127.0.0.1' };
+  return protocol === 'https:'
+    ? tls.connect({ ...place, secureContext, rejectUnauthorized: false })
+    : net.connect(place);
+}
 
 export class Connection {
   #socket;
   #received = '';
   #respond = () => {};
 
-  constructor(port) {
-    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
+  constructor(url) {
+    this.#socket = connect(url).setNoDelay().setEncoding('latin1');
     this.#socket.on('data', (text) => this.#read(text));
     this.#socket.on('error', () => {}).on('close', () => this.#respond({ status: 0, head: '' }));
   }
@@ -41,8 +52,8 @@ export class Connection {
 }
 
 /** The cookies of so many new users. */
-export async function signIn(port, count) {
-  const connection = new Connection(port);
+export async function signIn(url, count) {
+  const connection = new Connection(url);
   const cookies = [];
   while (cookies.length < count) cookies.push(/set-cookie: ([^;]+)/i.exec((await connection.ask('GET /')).head)[1]);
   connection.close();
@@ -50,14 +61,14 @@ export async function signIn(port, count) {
 }
 
 /** Each user clicks without a pause on a new connection, for `forMs`. Resolves with the wait of each served click, and how many failed. */
-export async function clickFor(port, cookies, path, forMs) {
+export async function clickFor(url, cookies, path, forMs) {
   const endsAt = performance.now() + forMs;
   const waits = [];
   let failed = 0;
   const clickOn = async (cookie) => {
-    let connection = new Connection(port);
+    let connection = new Connection(url);
     for (let beganAt = performance.now(); beganAt < endsAt; beganAt = performance.now()) {
-      if (connection.isClosed) connection = new Connection(port);
+      if (connection.isClosed) connection = new Connection(url);
       const { status } = await connection.ask(`GET ${path}`, cookie);
       if (status === 200) waits.push(performance.now() - beganAt);
       else failed += 1;

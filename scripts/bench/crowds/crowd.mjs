@@ -11,6 +11,8 @@ const cases = {
   slow: { about: '500 users, pages of 20 ms', users: 500, query: 'cpu=20', forMs: 20_000 },
   database: { about: '2,000 users, pages of 1 ms after a wait of 500 ms', users: 2_000, query: 'cpu=1&wait=500' },
   polls: { about: '500 users, pages of 1 ms, and 3,000 long polls', users: 500, query: 'cpu=1', polls: 3_000 },
+  careful: { about: '500 users, pages of 1 ms, in the careful lane', users: 500, query: 'cpu=1', lane: 'careful' },
+  tls: { about: '500 users, pages of 1 ms, with TLS', users: 500, query: 'cpu=1', tls: true },
 };
 
 const upgrade =
@@ -20,9 +22,9 @@ const upload = `content-length: 100000\r\n\r\n${'x'.repeat(100_000)}`;
 const hangMs = 60_000;
 
 /** The waits of WebSockets and uploads that begin during `forMs`. That of a failed one is infinite. */
-async function visitFor(port, cookies, forMs) {
+async function visitFor(url, cookies, forMs) {
   const visit = async (target, rest, status, cookie) => {
-    const [connection, beganAt] = [new Connection(port), performance.now()];
+    const [connection, beganAt] = [new Connection(url), performance.now()];
     const response = await connection.ask(target, cookie, rest);
     connection.close();
     return response.status === status ? performance.now() - beganAt : Number.POSITIVE_INFINITY;
@@ -35,17 +37,17 @@ async function visitFor(port, cookies, forMs) {
   return Promise.all(visits);
 }
 
-async function measure(port, { users, query, polls = 0, forMs = 12_000 }) {
-  const cookies = await signIn(port, users + polls);
+async function measure(url, { users, query, polls = 0, forMs = 12_000 }) {
+  const cookies = await signIn(url, users + polls);
   // The site has been serving, so its code is compiled.
-  await clickFor(port, cookies.slice(0, 16), `/page?${query}`, 3_000);
+  await clickFor(url, cookies.slice(0, 16), `/page?${query}`, 3_000);
   const polling = [];
   for (const cookie of cookies.splice(users)) {
-    polling.push(new Connection(port));
+    polling.push(new Connection(url));
     void polling.at(-1).ask('GET /poll', cookie);
     await sleep(1);
   }
-  const load = Promise.all([clickFor(port, cookies, `/page?${query}`, forMs), visitFor(port, cookies, forMs)]);
+  const load = Promise.all([clickFor(url, cookies, `/page?${query}`, forMs), visitFor(url, cookies, forMs)]);
   const result = await Promise.race([load, sleep(forMs + hangMs, null, { ref: false })]);
   for (const connection of polling) connection.close();
   if (result === null) {
@@ -68,6 +70,6 @@ export async function benchCrowd() {
   for (const [, load] of selectCases(cases))
     printTable(`a crowd, Node ${process.version}, 2 workers: ${load.about}`, [
       ['', head],
-      ...(await measureSides((port) => measure(port, load))),
+      ...(await measureSides((url) => measure(url, load), load)),
     ]);
 }

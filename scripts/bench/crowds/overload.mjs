@@ -13,19 +13,19 @@ const cases = {
 };
 const [overloadMs, afterMs, timeoutMs, calmMs] = [20_000, 15_000, 3_000, 1_000];
 
-async function measure(port, { query, clients }) {
+async function measure(url, { query, clients }) {
   const path = `/page?${query}`;
-  const cookies = await signIn(port, 2_000);
-  await clickFor(port, cookies.slice(0, 24), path, 2_000);
+  const cookies = await signIn(url, 2_000);
+  await clickFor(url, cookies.slice(0, 24), path, 2_000);
   // The mean wait gives the capacity without the ramps at both ends (Little's law).
-  const { waits } = await clickFor(port, cookies.slice(0, clients), path, 8_000);
+  const { waits } = await clickFor(url, cookies.slice(0, clients), path, 8_000);
   const steady = waits.slice(waits.length / 2, -clients);
   const capacity = (1_000 * clients * steady.length) / steady.reduce((sum, ms) => sum + ms, 0);
   const idle = [];
   const beganAt = performance.now();
   const click = async (dueMs, cookie) => {
     while (idle.at(-1)?.isClosed) idle.pop();
-    const connection = idle.pop() ?? new Connection(port);
+    const connection = idle.pop() ?? new Connection(url);
     const timer = setTimeout(() => connection.close(), timeoutMs);
     const { status } = await connection.ask(`GET ${path}`, cookie);
     clearTimeout(timer);
@@ -53,6 +53,6 @@ export async function benchOverload() {
   for (const [, load] of selectCases(cases))
     printTable(`an overload, Node ${process.version}, 2 workers: ${load.about}`, [
       ['', head],
-      ...(await measureSides((port) => measure(port, load))),
+      ...(await measureSides((url) => measure(url, load))),
     ]);
 }

@@ -1,33 +1,42 @@
 // Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<a built clone> adds that version of Limpet, and SIDES selects by name.
 import { fileURLToPath } from 'node:url';
-import { startNginx, startQueueingHaproxy } from '../proxies/contenders.mjs';
+import { startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
 import { copyBuild, forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
 
-async function startProxy(name, starting) {
+async function startProxy(name, tls, starting) {
   const proxy = await starting;
   if (proxy === null) throw new Error(`this benchmark needs ${name}`);
-  return { url: `http://127.0.0.1:${proxy.port}`, stop: proxy.stop };
+  return { url: `${tls ? 'https' : 'http'}://127.0.0.1:${proxy.port}`, stop: proxy.stop };
 }
+
+const flagsOf = ({ tls, lane }) => [...(tls ? tlsFlags : []), ...(lane ? ['--lane', lane] : [])];
 
 const { BEFORE, SIDES } = process.env;
 const all = {
-  Limpet: () => startLimpet({}, { file }),
-  ...(BEFORE && { 'Limpet before': () => startLimpet({}, { build: copyBuild(BEFORE, file) }) }),
-  nginx: () => startProxy('nginx', startNginx(false, { file })),
-  'node:cluster': () => forkNodeCluster({}, file),
-  HAProxy: () => startProxy('haproxy', startQueueingHaproxy({ file })),
+  Limpet: (site) => startLimpet({}, { file, flags: flagsOf(site) }),
+  ...(BEFORE && {
+    'Limpet before': (site) => startLimpet({}, { build: copyBuild(BEFORE, file), flags: flagsOf(site) }),
+  }),
+  nginx: ({ tls }) => startProxy('nginx', tls, startNginx(tls, { file })),
+  // It has no proxy that could end TLS.
+  'node:cluster': ({ tls }) => (tls ? null : forkNodeCluster({}, file)),
+  HAProxy: ({ tls }) => startProxy('haproxy', tls, startQueueingHaproxy(tls, { file })),
 };
 
-/** Calls `measure` with the port of each side, freshly started. Returns a row of the name and the result for each. */
-export async function measureSides(measure) {
+/**
+ * Calls `measure` with the URL of each side, freshly started. Returns a row of the name and the result for each. `site` may ask for `tls`,
+ * and for a `lane` of Limpet.
+ */
+export async function measureSides(measure, site = {}) {
   const rows = [];
   for (const [name, start] of Object.entries(all)) {
     if (SIDES !== undefined && !SIDES.split(',').includes(name)) continue;
-    const side = await start();
+    const side = await start(site);
+    if (side === null) continue;
     try {
-      rows.push([name, await measure(Number(new URL(side.url).port))]);
+      rows.push([name, await measure(new URL(side.url))]);
     } finally {
       await side.stop();
     }

@@ -16,6 +16,7 @@ const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));
 const backend = fileAt('backend.mjs');
 const cert = fileAt('../../../test/fixtures/tls/one.cert.pem');
 const key = fileAt('../../../test/fixtures/tls/one.key.pem');
+export const tlsFlags = ['--tls-cert', cert, '--tls-key', key];
 
 const message = (child) =>
   new Promise((resolve, reject) => {
@@ -140,7 +141,7 @@ const startLimpet =
     const upstreams = external
       ? backends.flatMap(({ address }, at) => ['--upstream', `u${at}=${address}`])
       : ['--nodes', '2'];
-    const flags = [...upstreams, '--lane', lane, ...(tls ? ['--tls-cert', cert, '--tls-key', key] : [])];
+    const flags = [...upstreams, '--lane', lane, ...(tls ? tlsFlags : [])];
     const cluster = await startCluster({}, flags, null, external ? null : backend);
     const { balancers, nodes, supervisor } = await cluster.status();
     const { port } = new URL(cluster.url);
@@ -161,8 +162,8 @@ const nginx = startServer('nginx', nginxArguments('configuration'), nginxConfigu
 export const startNginx = (tls, app) => nginx({ tls, app });
 
 const haproxyFlags = ['-db', '-f', 'configuration'];
-export const startQueueingHaproxy = (app) =>
-  startServer('haproxy', haproxyFlags, (port, backends) => haproxyFile(port, backends, false, 16))({ tls: false, app });
+export const startQueueingHaproxy = (tls, app) =>
+  startServer('haproxy', haproxyFlags, (port, backends) => haproxyFile(port, backends, tls, 16))({ tls, app });
 
 /** Each gives, with `tls` or without, and with `external` upstreams on TCP ports or not: the port, the processes whose time counts, the others, and how to stop it all. */
 export const contenders = {

@@ -4,6 +4,9 @@ import type { Duplex } from 'node:stream';
 import { afterInput } from '@limpet/transport';
 import { idleSlackMs, lingerMs } from '../limits/limits.ts';
 
+/** The socket under a TLS socket, which Node does not document, or else the socket itself. */
+export const tcpSocketOf = (socket: Socket): Socket => (socket as { _parent?: Socket | null })._parent ?? socket;
+
 /**
  * Closing a socket with unread bytes resets it, and the client may lose the last response (RFC 9112 §9.6). So this half-closes, discards
  * further input for `lingerMs` at most, and then destroys the socket.
@@ -21,8 +24,8 @@ export function lingeringClose(socket: Duplex, last?: Buffer): void {
  * buffer at once, where after a close it would keep trying to send it.
  */
 export function resetConnection(socket: Socket): void {
-  // Node resets only a TCP socket, and does not document the one under a TLS socket.
-  const tcp = (socket as { _parent?: Socket | null })._parent ?? socket;
+  // Node resets only a TCP socket.
+  const tcp = tcpSocketOf(socket);
   if (!socket.destroyed && !tcp.destroyed && tcp.localPort !== undefined) tcp.resetAndDestroy();
   socket.destroy();
 }

@@ -7,6 +7,7 @@ import {
 } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
+import { passBacklogMs } from '../connection/backlog-waits.ts';
 import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { isWriting, ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { addressOf } from '../http/addresses.ts';
@@ -164,6 +165,7 @@ class Http2Connection {
     this.#socket = socket;
     this.#peer = { address: addressOf(socket), isSecure: true, port: socket.remotePort };
     const session = performServerHandshake(socket, sessionOptions(limits));
+    passBacklogMs(socket, session);
     this.#session = session;
     this.#stallDetector = new Http2StallDetector(session, socket, performance.now());
     this.#window = new UploadWindow(session, owner.windows, () => this.#exceed('bytes beyond its window'));

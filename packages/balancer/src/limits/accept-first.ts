@@ -1,3 +1,4 @@
+import { setBacklogMs } from '../connection/backlog-waits.ts';
 import { acceptFirstMs, longTurnMs } from './limits.ts';
 
 /**
@@ -13,7 +14,8 @@ export class AcceptFirst {
   #deferred: (() => void)[] | null = null;
   #deferUntilMs = 0;
   #hasAccepted = false;
-  #isWatching = false;
+  /** Since then every turn has accepted a connection. Null: the last turn has found none. */
+  #backlogSinceMs: number | null = null;
   /** The end of the last turn, if that has accepted a connection. */
   #turnEndedMs: number | null = null;
 
@@ -22,11 +24,13 @@ export class AcceptFirst {
   }
 
   /** Call for each connection. More may be waiting behind it, which only the next turn shows. */
-  accepted(): void {
+  accepted(connection: object): void {
     this.#hasAccepted = true;
-    if (this.#isWatching) return;
-    this.#isWatching = true;
-    setImmediate(this.#endTurn);
+    if (this.#backlogSinceMs !== null) setBacklogMs(connection, performance.now() - this.#backlogSinceMs);
+    else {
+      this.#backlogSinceMs = performance.now();
+      setImmediate(this.#endTurn);
+    }
   }
 
   /** Call only while `isAccepting`. `act` must not throw. */
@@ -38,9 +42,9 @@ export class AcceptFirst {
     const [nowMs, hasAccepted, deferred] = [performance.now(), this.#hasAccepted, this.#deferred];
     const turnMs = nowMs - (this.#turnEndedMs ?? nowMs);
     this.#hasAccepted = false;
-    this.#isWatching = hasAccepted;
     this.#turnEndedMs = hasAccepted ? nowMs : null;
     if (hasAccepted) setImmediate(this.#endTurn);
+    else this.#backlogSinceMs = null;
     if (deferred === null && hasAccepted && turnMs >= longTurnMs) {
       this.#deferred = [];
       this.#deferUntilMs = nowMs + Math.min(acceptFirstMs, 2 * turnMs);

@@ -81,3 +81,28 @@ test('lets an urgent request go first', () => {
   expect(line.next(10)?.item).toBe('probe');
   expect(line.waitMs(10)).toBe(10);
 });
+
+/** The order in which the line serves these, who all come to it before the first is served. */
+function orderOf(...waiters: readonly Waiter<string>[]): readonly string[] {
+  const line = new WaitingLine<string>();
+  for (const waiter of waiters) line.add(waiter, false, line.size + 1);
+  const order: string[] = [];
+  const nowMs = waiters.at(-1)?.sinceMs ?? 0;
+  for (let next = line.next(nowMs); next !== null; next = line.next(nowMs)) {
+    order.push(next.item);
+    line.remove(next);
+  }
+  return order;
+}
+
+test('counts the wait in the backlog, up to one second', () => {
+  const [a, b] = [new Waiter('a', null, 0), new Waiter('b', null, 600)];
+  expect(orderOf(a, b, new Waiter('new', null, 1_100, 5_000))).toEqual(['a', 'new', 'b']);
+  const late = [new Waiter('brief', null, 300, 200), new Waiter('long', null, 310, 400)];
+  expect(orderOf(new Waiter('a', null, 0), ...late)).toEqual(['long', 'a', 'brief']);
+});
+
+test('lets no request from the backlog overtake one of its own session', () => {
+  const [other, own] = [new Waiter('other', 'x', 0), new Waiter('own', 'y', 10)];
+  expect(orderOf(other, own, new Waiter('new', 'y', 20, 500))).toEqual(['other', 'own', 'new']);
+});

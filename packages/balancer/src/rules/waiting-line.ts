@@ -6,11 +6,14 @@ export class Waiter<Item> {
   /** Requests with the same key keep their order. Null: the request has no session. */
   readonly key: string | null;
   readonly sinceMs: number;
+  /** The time that decides its place. The wait of its connection in the port's backlog counts, up to `standingMs`. */
+  readonly placeMs: number;
 
-  constructor(item: Item, key: string | null, sinceMs: number) {
+  constructor(item: Item, key: string | null, sinceMs: number, backlogMs = 0) {
     this.item = item;
     this.key = key;
     this.sinceMs = sinceMs;
+    this.placeMs = sinceMs - Math.min(backlogMs, standingMs);
   }
 }
 
@@ -52,7 +55,7 @@ export class WaitingLine<Item> {
     return this.#isNewestFirst && !this.isEmpty;
   }
 
-  /** The longest wait so far. */
+  /** How long the first request has been in the line. */
   waitMs(nowMs: number): number {
     const [urgent] = this.#urgent;
     return nowMs - Math.min(this.#oldest?.sinceMs ?? nowMs, urgent?.sinceMs ?? nowMs);
@@ -68,10 +71,16 @@ export class WaitingLine<Item> {
     this.#size += 1;
     this.#period.peak = Math.max(this.#period.peak, inFlight);
     if (isUrgent) return void this.#urgent.add(waiter);
-    waiter.older = this.#newest;
-    if (this.#newest === null) this.#oldest = waiter;
-    else this.#newest.newer = waiter;
-    this.#newest = waiter;
+    let older = this.#newest;
+    // While the newest goes first, an earlier place would be a worse one.
+    while (older !== null && !this.#isNewestFirst && overtakes(waiter, older)) older = older.older;
+    const newer = older === null ? this.#oldest : older.newer;
+    waiter.older = older;
+    waiter.newer = newer;
+    if (older === null) this.#oldest = waiter;
+    else older.newer = waiter;
+    if (newer === null) this.#newest = waiter;
+    else newer.older = waiter;
     if (waiter.key !== null) this.#byKey.set(waiter.key, (this.#byKey.get(waiter.key) ?? new Set()).add(waiter));
   }
 
@@ -124,6 +133,9 @@ export class WaitingLine<Item> {
     this.#period = newPeriod(nowMs);
   }
 }
+
+const overtakes = <Item>(waiter: Waiter<Item>, other: Waiter<Item>): boolean =>
+  waiter.placeMs < other.placeMs && (waiter.key === null || waiter.key !== other.key);
 
 const newPeriod = (fromMs: number) => ({ fromMs, peak: 0, sent: 0, givenUp: 0 });
 

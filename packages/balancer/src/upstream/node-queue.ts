@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { takeBacklogMs } from '../connection/backlog-waits.ts';
 import { acceptWaitMs, checkMs, rateCheckMs, spareConnectionsMax } from '../limits/limits.ts';
 import { SendRate } from '../rules/send-rate.ts';
 import { type Batch, SendWindow } from '../rules/send-window.ts';
@@ -79,6 +80,7 @@ export class NodeQueue {
   /** Calls `begin` now or later. */
   enter(ticket: QueueTicket, { session, head, down, attempts }: RoutedRequest): void {
     const window = this.#window;
+    const backlogMs = down.connection === undefined ? 0 : takeBacklogMs(down.connection);
     const isInRate = !this.#rate.isLimited || this.#rate.allows(performance.now());
     if (this.#line.isEmpty && !this.#isHeld && window.room > 0 && isInRate) {
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
@@ -89,7 +91,7 @@ export class NodeQueue {
       }
     }
     // Without a session of Limpet's, the cookies tell users apart.
-    ticket.waiter = new Waiter(ticket, session ?? head.cookie ?? null, performance.now());
+    ticket.waiter = new Waiter(ticket, session ?? head.cookie ?? null, performance.now(), backlogMs);
     ticket.hasWaited = true;
     // A retry has waited once already, and a request without a client is the supervisor's probe.
     const isUrgent = attempts.retries > 0 || down.connection === undefined;
