@@ -200,7 +200,8 @@ export class NodeQueue {
     const afterRead = this.#afterRead.splice(0);
     const beganAtMs = performance.now();
     this.#window.beginPing(beganAtMs);
-    ping(this.#node.endpoint, () => {
+    // undici connects and writes only later in this turn, and the ping must come behind that.
+    setImmediate(ping, this.#node.endpoint, () => {
       const nowMs = performance.now();
       this.#window.endPing(nowMs);
       this.#rate.endPing(nowMs - beganAtMs, nowMs);
