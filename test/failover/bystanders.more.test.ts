@@ -70,8 +70,6 @@ describe('a user whose pages crash one worker after the other', () => {
     expect(pages).toBe(4);
     // 502 is for what was in flight.
     expect([...statuses].filter((status) => status !== 200 && status !== 502)).toEqual([]);
-    // The unfinished exports have changed the same attribute, so an order that meets the node's return can get 502.
-    await cluster.settled(60_000);
     for (const user of others) {
       expect([(await user.post('/order/last')).status, (await openStream(user)).statusCode]).toEqual([200, 200]);
     }

@@ -62,6 +62,46 @@ describe('a handover', () => {
     expect(await read(members, id)).toEqual({ n: 2, other: 2 });
   });
 
+  describe('of a session that leaves its worker again while a request from before its first move still runs', () => {
+    async function movedTwice() {
+      const { members, id, former, held, first } = await running();
+      members.publish([n2], [n1]);
+      members.advance(2_000);
+      members.publish([n1, n2]);
+      const click = nextRequest();
+      const again = (await former.open(id, click)) as SessionHandle;
+      members.publish([n2], [n1]);
+      const commit = async (handle: SessionHandle, request: typeof click, change: Record<string, number>) => {
+        const verdict = former.commit(handle, request, changeOf(change));
+        members.advance(100);
+        return (await verdict).kind;
+      };
+      return {
+        earlier: (change: Record<string, number>) => commit(held, first, change),
+        later: (change: Record<string, number>) => commit(again, click, change),
+        stored: () => {
+          members.advance(2_000);
+          return read(members, id);
+        },
+      };
+    }
+
+    test('commits the changes of the requests of both times', async () => {
+      const { earlier, later, stored } = await movedTwice();
+      const verdicts = [await later({ n: 2 }), await earlier({ other: 1 }), await later({ n: 3 })];
+      expect([verdicts, await stored()]).toEqual([['safe', 'safe', 'safe'], { n: 3, other: 1 }]);
+    });
+
+    test.each([
+      ['earlier', 'later'],
+      ['later', 'earlier'],
+    ] as const)('keeps the change of the %s request, which the %s one has not seen', async (one, other) => {
+      const moved = await movedTwice();
+      const verdicts = [await moved[one]({ n: 2 }), await moved[other]({ n: 3 })];
+      expect([verdicts, await moved.stored()]).toEqual([['safe', 'unknown'], { n: 2 }]);
+    });
+  });
+
   test('overwrites nothing after a merged change whose confirmation was lost', async () => {
     const { members, id, former, held, first, only } = await running();
     members.publish([n2], [n1]);

@@ -12,7 +12,7 @@ import {
 import { type Premise, premisesOf, safe, unknown, type Verdict } from '@limpet/session';
 import type { ReceivedNote } from '../files/log-set.ts';
 import type { Note } from '../files/record-body.ts';
-import type { CommitName, Ownership } from '../rules/ownership.ts';
+import { type CommitName, noBase, type Ownership } from '../rules/ownership.ts';
 import { commitForwarded } from './forwarded-commit.ts';
 import type { LogEngineOptions, PrimarySessions } from './primary-sessions.ts';
 
@@ -34,9 +34,10 @@ interface ForwardedCommit {
   readonly untilMs: number;
 }
 
+/** A session as it was at one move, with the requests that ran on it then. */
 interface HandedOverSession {
   readonly record: WorkingRecord;
-  /** The primary's version on which the next change builds. */
+  /** The primary's version on which the next change builds. `noBase` never changes. */
   base: VersionStamp;
   /** The address of the current primary, or null if there is none. */
   primary: string | null;
@@ -65,7 +66,9 @@ export class HandedOverSessions {
   readonly #options: LogEngineOptions;
   readonly #ownership: Ownership;
   readonly #sendNote: SendNote;
-  readonly #sessions = new Map<SessionId, HandedOverSession>();
+  readonly #all = new Set<HandedOverSession>();
+  /** There are several if a session has come back and left again while earlier requests still run. */
+  readonly #byId = new Map<SessionId, readonly HandedOverSession[]>();
   #sequence = 0;
 
   constructor(options: LogEngineOptions, ownership: Ownership, send: SendNote) {
@@ -76,27 +79,28 @@ export class HandedOverSessions {
 
   /** Whether a forwarded change awaits the primary's result. */
   get isWaiting(): boolean {
-    for (const { pending } of this.#sessions.values()) if (pending.size > 0) return true;
+    for (const { pending } of this.#all) if (pending.size > 0) return true;
     return false;
   }
 
   /** Whether a session has just moved, so that its new primary may not have read the note about its requests. */
   get isFresh(): boolean {
-    for (const { since } of this.#sessions.values()) if (this.#options.now() - since < resendMs) return true;
+    for (const { since } of this.#all) if (this.#options.now() - since < resendMs) return true;
     return false;
   }
 
   /** The session has moved while these requests run on it, or was created here although this worker may not serve it. */
   add(record: WorkingRecord, requests: Iterable<RequestId>): void {
     const { id } = record;
-    // The session is leaving a second time while requests from its first stay still run. The newer requests get `handed-over`.
-    if (this.#sessions.has(id)) return;
-    const running = new Set(requests);
+    const earlier = this.#byId.get(id) ?? [];
+    const running = new Set([...requests].filter((request) => !this.has(id, request)));
+    if (running.size === 0) return;
     const primary = this.#ownership.primaryOf(id);
     const since = this.#options.now();
-    this.#sessions.set(id, {
+    const former: HandedOverSession = {
       record,
-      base: record.mark,
+      // These requests do not see the changes of the earlier ones, so the primary must check each attribute.
+      base: earlier.length === 0 ? record.mark : noBase,
       primary,
       running,
       pending: new Map(),
@@ -104,40 +108,46 @@ export class HandedOverSessions {
       sentAtMs: since,
       tombstoneVerdict: null,
       isCut: false,
-    });
+    };
+    this.#all.add(former);
+    this.#byId.set(id, [...earlier, former]);
     this.#sendNote({ kind: 'running', id, requests: [...running] }, primary);
   }
 
   has(id: SessionId, request: RequestId): boolean {
-    return this.#sessions.get(id)?.running.has(request) === true;
+    return this.#find(id, request) !== undefined;
+  }
+
+  #find(id: SessionId, request: RequestId): HandedOverSession | undefined {
+    return this.#byId.get(id)?.find(({ running }) => running.has(request));
   }
 
   /** Whether a request runs on the session here, and it has not ended. */
   isLive(id: SessionId): boolean {
-    return this.#sessions.get(id)?.record.deleted === false;
+    return this.#byId.get(id)?.some(({ record }) => !record.deleted) === true;
   }
 
   /** Whether a session that has moved back here has to wait for requests from before it left. */
   isRunning(id: SessionId): boolean {
-    const former = this.#sessions.get(id);
-    return former !== undefined && former.running.size > 0 && this.#options.now() < former.since + handoverMs;
+    const moves = this.#byId.get(id);
+    return moves?.some(({ running, since }) => running.size > 0 && this.#options.now() < since + handoverMs) === true;
   }
 
   commit(id: SessionId, commit: Commit, input: CommitInput): Verdict | Promise<Verdict> {
-    const former = this.#sessions.get(id);
+    const former = this.#find(id, commit.request);
     if (former === undefined || former.isCut) return unknown;
     const { record, pending } = former;
     // A new id takes all attributes along, and so depends on the whole version.
     const premises = commit.create === null && !commit.destroy ? premisesOf(record, input) : null;
     // Applied locally too, because the next change builds on this one.
     applyCommit(record, record.mark, commit, 0, this.#options.bounds);
-    const replaced = commit.replaces === null ? undefined : this.#sessions.get(commit.replaces);
+    const replaced = commit.replaces === null ? undefined : this.#find(commit.replaces, commit.request);
     const verdict = new Promise<Verdict>((settle) => {
       this.#sequence += 1;
       const untilMs = this.#options.now() + this.#options.deadlineMs;
       const follows = [...pending.values()].at(-1)?.commit ?? null;
       pending.set(this.#sequence, { commit, premises, follows, settle, untilMs, replacedBase: replaced?.base ?? null });
-      this.#send(id, former, this.#sequence);
+      this.#send(former, this.#sequence);
     });
     if (replaced !== undefined) {
       markDeleted(replaced.record);
@@ -147,8 +157,8 @@ export class HandedOverSessions {
   }
 
   /** Waits until the primary has committed the forwarded changes, since the response may show them. */
-  safe(id: SessionId): Verdict | Promise<Verdict> {
-    const former = this.#sessions.get(id);
+  safe(id: SessionId, request: RequestId): Verdict | Promise<Verdict> {
+    const former = this.#find(id, request);
     if (former === undefined || former.isCut) return unknown;
     if (former.tombstoneVerdict !== null) return former.tombstoneVerdict;
     const [last] = [...former.pending.values()].slice(-1);
@@ -163,51 +173,53 @@ export class HandedOverSessions {
   }
 
   settled({ sequence, verdict, mark }: Note & { readonly kind: 'settled' }): void {
-    for (const [id, former] of this.#sessions) {
+    for (const former of this.#all) {
       const pending = former.pending.get(sequence);
       if (pending === undefined) continue;
       former.pending.delete(sequence);
-      if (mark !== null) former.base = mark;
+      if (mark !== null && former.base !== noBase) former.base = mark;
       pending.settle(verdict === 'refused' ? unknown : { kind: verdict });
       if (verdict !== 'safe') this.#cut(former, unknown);
-      this.#forget(id, former);
+      this.#forget(former);
       return;
     }
   }
 
   /** After a view change, sends the unconfirmed changes to the new primary. */
   entered(): void {
-    for (const [id, former] of this.#sessions) {
+    for (const former of this.#all) {
+      const { id } = former.record;
       const primary = this.#ownership.primaryOf(id);
       if (primary === former.primary) continue;
       former.primary = primary;
       if (former.running.size > 0) this.#sendNote({ kind: 'running', id, requests: [...former.running] }, primary);
-      for (const sequence of former.pending.keys()) this.#send(id, former, sequence);
+      for (const sequence of former.pending.keys()) this.#send(former, sequence);
     }
   }
 
   close(id: SessionId, request: RequestId): void {
-    const former = this.#sessions.get(id);
+    const former = this.#find(id, request);
     if (former?.running.delete(request) !== true) return;
     // Through the log even if the session is back here, because every member has read that the request runs.
     this.#sendNote({ kind: 'finished', id, request });
-    this.#forget(id, former);
+    this.#forget(former);
   }
 
   /** Repeats the changes that are not settled. At the deadline their outcome is unknown. */
   endLate(): void {
     const now = this.#options.now();
-    for (const [id, former] of this.#sessions) {
+    for (const former of this.#all) {
       const [oldest] = former.pending.values();
       if (oldest === undefined) continue;
       if (now >= oldest.untilMs) this.#cut(former, { kind: 'unknown', why: 'deadline' });
       else if (now - former.sentAtMs >= resendMs)
-        for (const sequence of former.pending.keys()) this.#send(id, former, sequence);
-      this.#forget(id, former);
+        for (const sequence of former.pending.keys()) this.#send(former, sequence);
+      this.#forget(former);
     }
   }
 
-  #send(id: SessionId, former: HandedOverSession, sequence: number): void {
+  #send(former: HandedOverSession, sequence: number): void {
+    const { id } = former.record;
     const pending = former.pending.get(sequence);
     const current = this.#ownership.view;
     if (pending === undefined || former.primary === null || current === null) return;
@@ -226,8 +238,13 @@ export class HandedOverSessions {
     former.pending.clear();
   }
 
-  #forget(id: SessionId, { pending, running }: HandedOverSession): void {
-    if (pending.size === 0 && running.size === 0) this.#sessions.delete(id);
+  #forget(former: HandedOverSession): void {
+    const { record, pending, running } = former;
+    if (pending.size > 0 || running.size > 0) return;
+    this.#all.delete(former);
+    const others = this.#byId.get(record.id)?.filter((other) => other !== former) ?? [];
+    if (others.length === 0) this.#byId.delete(record.id);
+    else this.#byId.set(record.id, others);
   }
 }
 

@@ -275,7 +275,7 @@ export class LogEngine implements Engine {
 
   safe(handle: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
     // At the primary, every commit is already in the log.
-    return this.#handedOver.has(handle.id, request) ? this.#handedOver.safe(handle.id) : safe;
+    return this.#handedOver.has(handle.id, request) ? this.#handedOver.safe(handle.id, request) : safe;
   }
 
   findRequest(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest | Promise<RecordedRequest> {

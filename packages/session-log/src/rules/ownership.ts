@@ -3,6 +3,7 @@ import {
   compareViews,
   formatAddress,
   type Member,
+  noMark,
   primaryOf,
   type Rank,
   type SessionId,
@@ -193,6 +194,9 @@ export interface ForwardedVersions {
   readonly last: VersionStamp;
 }
 
+/** The base of a change that goes on from no version, and so can only be merged. */
+export const noBase: VersionStamp = { ...noMark, by: 'none' };
+
 /**
  * Whether a change that the member `from` made on version `base` can still be applied. It can if `base` is current, or if all later
  * versions came from the same member, whose requests see each other's changes. A change replaces whole attributes, so it would overwrite
@@ -203,7 +207,9 @@ export const goesOnFrom = (
   taken: ForwardedVersions | null,
   from: string,
   base: VersionStamp,
-): boolean => sameMark(base, mark) || (isOf(taken, from, mark) && base.version >= taken.base.version);
+): boolean =>
+  sameMark(base, mark) ||
+  (isOf(taken, from, mark) && (sameMark(base, taken.base) || base.version > taken.base.version));
 
 /** Extends or restarts the run, after a change by `from` on `base` has advanced the session from `mark` to `made`. */
 export const extendForwarded = (
