@@ -68,10 +68,10 @@ const [quietFactor, quietMsMin, quietMsMax, restShare] = [4, 3_000, 30_000, 1 / 
 /** The longest delay of a takeover after a view change. A crashed node is usually back by then, and takes over its sessions itself. */
 const takeOverAfterMsMax = 1_000;
 /**
- * For `yieldMsMax` after a view change, an index of at least `yieldFrom` entries is swept only while requests wait less than `shortWaitMs`,
+ * For `yieldMsMax` after a view change, an index of at least `yieldFrom` entries is swept only while requests wait less than `yieldWaitMs`,
  * and not between the groups of a deploy. Requests take the sessions that they need by themselves.
  */
-export const [yieldMsMax, yieldFrom, shortWaitMs] = [6_000, 1_000, 2];
+export const [yieldMsMax, yieldFrom, yieldWaitMs] = [6_000, 1_000, 2];
 
 /** The prefix of an id that determines its primary. */
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
@@ -144,7 +144,7 @@ export class Housekeeping {
     // The next step of a slow start would outdate the count, and move again what has been copied.
     const isStep = view.slowStart !== undefined && view.leaving.length === 0;
     const mayYield = now() < this.#yieldUntilMs && log.size >= yieldFrom;
-    const yields = mayYield && (isMidShift(view) || (waitMs?.() ?? 0) >= shortWaitMs);
+    const yields = mayYield && (isMidShift(view) || (waitMs?.() ?? 0) >= yieldWaitMs);
     return (isStep || yields) && !isCrowded(log.room.usage);
   }
 
