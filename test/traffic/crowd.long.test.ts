@@ -74,17 +74,17 @@ describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) 
 
   test('a request whose connection has waited to be accepted goes before those that came meanwhile', async () => {
     const [blocker, ...users] = await Promise.all(times(101, async () => speak(await open())));
-    const newcomer = speak(await openBehindOthers());
+    const newClient = speak(await openBehindOthers());
     const file = join(cluster.folder, 'blocked');
     const blocked = blocker?.(`/block?file=${file}`);
     await waitUntil(() => existsSync(file), { what: 'the app to block' });
     const served: Get[] = [];
-    const clicks = [...users, newcomer].map(async (get) => (await get('/page?ms=5')) === 200 && served.push(get));
+    const clicks = [...users, newClient].map(async (get) => (await get('/page?ms=5')) === 200 && served.push(get));
     await untilInFlight(cluster, 102);
     writeFileSync(`${file}.end`, '');
     await Promise.all([blocked, ...clicks]);
     expect(served).toHaveLength(101);
-    expect(served.indexOf(newcomer)).toBeLessThan(75);
+    expect(served.indexOf(newClient)).toBeLessThan(75);
   });
 
   test('no click of a crowd that arrives at once waits for more than two rounds of the crowd', async () => {

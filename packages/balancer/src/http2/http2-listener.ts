@@ -7,11 +7,11 @@ import {
 } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
-import { passBacklogMs } from '../connection/backlog-waits.ts';
 import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { isWriting, ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { addressOf } from '../http/addresses.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
+import { passBacklogMs } from '../limits/backlog-waits.ts';
 import {
   connectionMegabytesMax,
   connectionWindowBytes,

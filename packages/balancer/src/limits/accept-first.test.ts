@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { takeBacklogMs } from '../connection/backlog-waits.ts';
 import { AcceptFirst } from './accept-first.ts';
+import { takeBacklogMs } from './backlog-waits.ts';
 
 /** Has two turns in a row accept a connection, and makes the second long. */
 async function afterLongTurn(): Promise<AcceptFirst> {

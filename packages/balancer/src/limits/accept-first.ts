@@ -1,4 +1,4 @@
-import { setBacklogMs } from '../connection/backlog-waits.ts';
+import { setBacklogMs } from './backlog-waits.ts';
 import { acceptFirstMs, longTurnMs } from './limits.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { takeBacklogMs } from '../connection/backlog-waits.ts';
+import { takeBacklogMs } from '../limits/backlog-waits.ts';
 import { acceptWaitMs, checkMs, rateCheckMs, spareConnectionsMax } from '../limits/limits.ts';
 import { SendRate } from '../rules/send-rate.ts';
 import { type Batch, SendWindow } from '../rules/send-window.ts';
