@@ -50,7 +50,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm test': parts,
   'npm run test:all': '.ci/run',
   'npm run test:all -- backends': '.ci/run',
-  ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.more.test.ts'])),
+  ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.long.test.ts'])),
   'npm install ./limpet-0.4.0.tgz express express-session': 'test/package/package.long.test.ts',
   'npx limpet start app.mjs': 'test/package/package.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': parts,
