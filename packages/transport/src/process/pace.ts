@@ -27,8 +27,6 @@ export class Pace {
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lagMs = 0;
   #waitMs = 0;
-  /** The last turn came late, or the process has been idle, in which case no turn shows a delay. */
-  #wasLate = true;
 
   get isIdle(): boolean {
     return this.#isIdle;
@@ -37,11 +35,6 @@ export class Pace {
   /** The mean delay of the last turns. A request waits about as long before this process reads it. */
   get waitMs(): number {
     return this.#isIdle ? 0 : this.#waitMs;
-  }
-
-  /** Whether what is read now may have waited long for the event loop. */
-  get mayBeBehind(): boolean {
-    return this.#wasLate || performance.now() - this.#dueAtMs > turnMs;
   }
 
   /** Calls `act` every `ms` until the returned function is called. Intervals from 50 ms are rounded to whole turns. */
@@ -103,7 +96,6 @@ export class Pace {
 
   #startTurns(): void {
     clearInterval(this.#timer);
-    this.#wasLate = true;
     this.#dueAtMs = Number.POSITIVE_INFINITY;
     if (this.#tasks.size === 0) return;
     const ms = this.#isIdle ? idleTurnMs : turnMs;
@@ -114,7 +106,6 @@ export class Pace {
       const lateMs = this.#isIdle ? 0 : Math.max(0, nowMs - this.#dueAtMs);
       this.#lagMs = Math.max(this.#lagMs, lateMs);
       this.#waitMs += lastTurnWeight * (lateMs - this.#waitMs);
-      this.#wasLate = this.#isIdle || lateMs > turnMs;
       this.#dueAtMs = nowMs + ms;
       this.#runTurn();
     }, ms).unref();

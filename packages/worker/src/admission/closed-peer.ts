@@ -1,6 +1,5 @@
 import { writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { processPace } from '@limpet/transport';
 
 const nothing = Buffer.alloc(0);
 /** Saved before the app runs, because an agent would trace each call. */
@@ -9,10 +8,9 @@ const write = writeSync;
 /**
  * Whether the balancer has closed this connection, as it does when its client leaves. Node runs a handler before it reads the end behind
  * the request, so after a long turn the app would work for clients that have gone. A write of no bytes fails on such a Unix socket.
- * A worker that keeps up spares that system call: it has read the request as soon as it was sent.
+ * Each request needs this system call: one that has waited in the backlog may be read in a turn that is short.
  */
 export function isClosedByPeer(socket: Socket): boolean {
-  if (!processPace.mayBeBehind) return false;
   const fd = (socket as Socket & { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1;
   try {
     if (fd >= 0) write(fd, nothing);

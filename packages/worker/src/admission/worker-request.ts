@@ -110,7 +110,9 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
   }
 
   isGone(): boolean {
-    return this.#req.socket.destroyed;
+    const { socket } = this.#req;
+    if (isClosedByPeer(socket)) socket.destroy();
+    return socket.destroyed;
   }
 
   proceed(): void {
@@ -195,8 +197,7 @@ export class AppRequestHandler implements ServerInterceptor {
     }
     const arrival = this.#arrive(req, res, req.socket, proceed);
     if (arrival !== null) {
-      if (isClosedByPeer(req.socket)) req.socket.destroy();
-      if (!req.socket.destroyed) this.admission.admit(arrival);
+      if (!arrival.isGone()) this.admission.admit(arrival);
       return;
     }
     res.writeHead(400, { connection: 'close' });
@@ -208,8 +209,7 @@ export class AppRequestHandler implements ServerInterceptor {
     socket.on('error', () => {});
     const arrival = this.#arrive(req, null, socket, proceed);
     if (arrival !== null) {
-      if (isClosedByPeer(req.socket)) socket.destroy();
-      else this.admission.admit(arrival);
+      if (!arrival.isGone()) this.admission.admit(arrival);
       return;
     }
     socket.end('HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
