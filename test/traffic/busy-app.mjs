@@ -1,20 +1,27 @@
 // An unchanged app whose event loop can be kept busy, and which lists the requests that it has seen.
 import { existsSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import session from 'express-session';
 import { WebSocketServer } from 'ws';
 
+// The start waits for as long as the file `hold` exists.
+while (existsSync('hold')) await sleep(10);
+
 const seen = [];
 let pages = 0;
+const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+const slowDown = (turns) => turns > 0 && setImmediate(() => pause() && slowDown(turns - 1));
 const app = express();
 app.use((req, _, next) => {
   if (req.query.name !== undefined) seen.push(req.query.name);
   next();
 });
-// Blocks the event loop until the file `<file>.end` exists.
+// Blocks the event loop until the file `<file>.end` exists. The next turns take 10 ms each, as on a busy machine.
 app.get('/block', ({ query: { file } }, res) => {
   writeFileSync(file, '');
-  while (!existsSync(`${file}.end`)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  while (!existsSync(`${file}.end`)) pause();
+  slowDown(30);
   res.end('done');
 });
 app.use(session({ secret: 'busy', resave: false, saveUninitialized: true }));
@@ -31,4 +38,6 @@ app.post('/count', (req, res) => {
   res.json({ count: req.session.count, node: process.env.LIMPET_NODE });
 });
 app.all('/', (req, res) => req.resume().on('end', () => res.json({ seen, pages })));
-new WebSocketServer({ server: app.listen(process.env.PORT) });
+const server = app.listen(process.env.PORT);
+server.on('upgrade', ({ url }) => seen.push(...new URL(url, 'http://localhost').searchParams.getAll('name')));
+new WebSocketServer({ server });

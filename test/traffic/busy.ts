@@ -1,7 +1,35 @@
 // For the tests that keep the node of busy-app.mjs busy.
+import { randomUUID } from 'node:crypto';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { fetchOnce } from '../support/client.ts';
 import type { SpawnedCluster } from '../support/cluster.ts';
 import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
+
+const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
+
+export const busyApp = pathOf('busy-app.mjs');
+export const tlsFlags = [
+  '--tls-cert',
+  pathOf('../fixtures/tls/one.cert.pem'),
+  '--tls-key',
+  pathOf('../fixtures/tls/one.key.pem'),
+];
+
+/** Blocks the event loop of the node that `get` reaches, until the result is called. */
+export async function block(
+  { folder }: SpawnedCluster,
+  get: (path: string) => Promise<unknown>,
+): Promise<() => Promise<unknown>> {
+  const file = join(folder, randomUUID());
+  const response = get(`/block?file=${file}`);
+  await waitUntil(() => existsSync(file), { what: 'the app to block' });
+  return () => {
+    writeFileSync(`${file}.end`, '');
+    return response;
+  };
+}
 
 export async function readMetric({ adminUrl }: SpawnedCluster, name: string): Promise<number> {
   const lines = (await fetchOnce(`${adminUrl}/metrics`)).body.split('\n');

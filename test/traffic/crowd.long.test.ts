@@ -1,18 +1,12 @@
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, createSecureContext } from 'node:tls';
-import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
-import { waitUntil } from '../support/wait-until.ts';
-import { times, untilInFlight } from './busy.ts';
+import { block, busyApp, times, tlsFlags, untilInFlight } from './busy.ts';
 
-const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
-const tls = ['--tls-cert', pathOf('../fixtures/tls/one.cert.pem'), '--tls-key', pathOf('../fixtures/tls/one.key.pem')];
 const secureContext = createSecureContext({ ca: [] });
 
 /** Sends a request, and resolves with the status of its response. The app's responses are small, and arrive in one piece. */
@@ -39,13 +33,13 @@ function overHttp2(socket: Socket): Get {
 describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) => Get }>([
   { name: 'in the fast lane', flags: [], speak: overHttp1 },
   { name: 'in the careful lane', flags: ['--lane', 'careful'], speak: overHttp1 },
-  { name: 'with TLS', flags: tls, speak: (socket) => overHttp1(secure(socket, 'http/1.1')) },
-  { name: 'with HTTP/2', flags: [...tls, '--http2'], speak: (socket) => overHttp2(secure(socket, 'h2')) },
+  { name: 'with TLS', flags: tlsFlags, speak: (socket) => overHttp1(secure(socket, 'http/1.1')) },
+  { name: 'with HTTP/2', flags: [...tlsFlags, '--http2'], speak: (socket) => overHttp2(secure(socket, 'h2')) },
 ])('$name', ({ flags, speak }) => {
   let cluster: SpawnedCluster;
   const sockets: Socket[] = [];
   beforeAll(async () => {
-    cluster = await startClusterForFile({ app: pathOf('busy-app.mjs'), nodes: 1, flags });
+    cluster = await startClusterForFile({ app: busyApp, nodes: 1, flags });
     return () => sockets.forEach((socket) => void socket.destroy());
   });
 
@@ -73,16 +67,14 @@ describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) 
   }
 
   test('a request whose connection has waited to be accepted goes before those that came meanwhile', async () => {
-    const [blocker, ...users] = await Promise.all(times(101, async () => speak(await open())));
+    const blocker = speak(await open());
+    const users = await Promise.all(times(100, async () => speak(await open())));
     const newClient = speak(await openBehindOthers());
-    const file = join(cluster.folder, 'blocked');
-    const blocked = blocker?.(`/block?file=${file}`);
-    await waitUntil(() => existsSync(file), { what: 'the app to block' });
+    const unblock = await block(cluster, blocker);
     const served: Get[] = [];
     const clicks = [...users, newClient].map(async (get) => (await get('/page?ms=5')) === 200 && served.push(get));
     await untilInFlight(cluster, 102);
-    writeFileSync(`${file}.end`, '');
-    await Promise.all([blocked, ...clicks]);
+    await Promise.all([unblock(), ...clicks]);
     expect(served).toHaveLength(101);
     expect(served.indexOf(newClient)).toBeLessThan(75);
   });

@@ -4,15 +4,13 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
-import { readMetric, times, untilInFlight } from './busy.ts';
+import { busyApp as app, block, readMetric, times, untilInFlight } from './busy.ts';
 
-const app = fileURLToPath(new URL('busy-app.mjs', import.meta.url));
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 1, flags: ['--health-path', '/health'] });
@@ -31,17 +29,6 @@ async function seenOf(kind: string): Promise<readonly string[]> {
   return seen.filter((name) => name.startsWith(kind));
 }
 
-/** Blocks the event loop of the user's node until the result is called. */
-async function block({ folder }: SpawnedCluster, user: Client): Promise<() => Promise<unknown>> {
-  const file = join(folder, randomUUID());
-  const response = user.get(`/block?file=${file}`);
-  await waitUntil(() => existsSync(file), { what: 'the app to block' });
-  return () => {
-    writeFileSync(`${file}.end`, '');
-    return response;
-  };
-}
-
 test('holds no long poll back, however many there are', async () => {
   const polls = await Promise.all(times(700, (at) => send(`GET /poll?name=poll${at}`)));
   await waitUntil(async () => (await seenOf('poll')).length === 700, { what: 'the app to have all polls' });
@@ -52,7 +39,7 @@ test('holds no long poll back, however many there are', async () => {
 test('runs no request whose client has left, whether it was in the queue or in a socket of the worker, but runs a beacon', async () => {
   const user = new Client(cluster.url);
   await Promise.all(times(20, () => fetchOnce(`${cluster.url}/page?ms=1`)));
-  const unblock = await block(cluster, user);
+  const unblock = await block(cluster, (path) => user.get(path));
   (await send('POST /?name=beacon1')).destroy();
   const leaving = await Promise.all(times(300, (at) => send(`${at % 2 === 0 ? 'GET' : 'POST'} /?name=gone${at}`)));
   (await send('POST /?name=beacon2')).destroy();

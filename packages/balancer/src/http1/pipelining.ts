@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { type Duplex, Readable } from 'node:stream';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { BodySource } from '../http/request-body.ts';
 import { pipelinedMax } from '../limits/limits.ts';
@@ -33,9 +33,11 @@ export class PipelinedRequest {
       },
     };
     this.down = new ClientDownstream(request, response);
-    request.on('end', () => {
-      this.receivedMs = performance.now();
-    });
+    // The parser pushes null behind the last byte. The 'end' event comes much later if the body waits for the app.
+    request.push = (chunk, encoding) => {
+      if (chunk === null) this.receivedMs = performance.now();
+      return Readable.prototype.push.call(request, chunk, encoding);
+    };
     this.#before = newest.get(request.socket) ?? null;
     this.#waiting = this.#before === null ? { count: 0 } : this.#before.#waiting;
     newest.set(request.socket, this);

@@ -1,7 +1,9 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Welcome } from '@limpet/config';
 import { defaultConfig, shareConfig } from '@limpet/config';
 import { CrashSuspects, nodeIdAt, parseRequestId, type View } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
+import { promptMs } from '../connection/closing.ts';
 import { ClientRefusals } from '../log/log.ts';
 import type { SendToNode } from '../proxy/internal-request.ts';
 import { forwardInternalRequest, NullDownstream } from '../proxy/internal-request.ts';
@@ -110,16 +112,22 @@ describe('queues of the balancer', () => {
     expect(await forward(3, { fault })).toEqual({ sent: 0, end: fault });
   });
 
-  test('drops a GET whose client leaves while it waits for a view, and still sends a POST', async () => {
+  test.each([
+    ['only what changes something', 'at once', 0, [0, 1, 1]],
+    ['nothing', 'after it has waited', promptMs + 50, [0, 0, 0]],
+  ])('sends %s when a view comes, if the client has left %s', async (_, __, waitMs, expected) => {
     const sentOf = async (method: string): Promise<number> => {
       const cluster = startCluster([]);
       const client = new NullDownstream();
       const travels = forward(0, { method, cluster, client });
+      if (waitMs > 0) await sleep(waitMs);
       client.isGone = true;
+      client.listener?.clientLeft();
+      await sleep(promptMs + 50);
       cluster.onMessage({ kind: 'views', views: [view], deaths: [] });
       return (await travels).sent;
     };
-    expect([await sentOf('GET'), await sentOf('PUT'), await sentOf('POST')]).toEqual([0, 0, 1]);
+    expect(await Promise.all(['GET', 'PUT', 'POST'].map(sentOf))).toEqual(expected);
   });
 
   test('lets as many requests wait for a view as fit, and refuses one more at once', async () => {

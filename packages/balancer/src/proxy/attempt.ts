@@ -249,13 +249,14 @@ export class Attempt implements ResponseHandler, DownstreamListener {
 
   /**
    * Closes the upstream's connection, which is how an app learns that its client has left. Two kinds of request go on until their response
-   * begins: one that changes something and is not sent yet, such as a beacon; and one whose response is stored for its Idempotency-Key.
+   * begins: a beacon that is not sent yet, and one that has been sent and whose response is stored for its Idempotency-Key.
    */
   clientLeft(): void {
-    const { head, keyed, session } = this.#request;
+    this.#request.clientLeft();
+    const { head, keyed, session, isBeacon } = this.#request;
     const isUploading = this.#upload !== null && !this.#upload.readableEnded;
-    const isStored = keyed !== null && session !== null && !this.#upstream.endpoint.isExternal;
-    const isWanted = !isSafe(head.method) && !isUploading && (this.#controller === null || isStored);
+    const isStored = !isSafe(head.method) && keyed !== null && session !== null && !this.#upstream.endpoint.isExternal;
+    const isWanted = !isUploading && (this.#controller === null ? isBeacon : isStored);
     if (!isWanted || (this.#head !== null && !this.#isBuffered)) this.#abandon();
     // The rest of a small response usually follows at once, and the connection can then be used again.
     else if (this.#head !== null) this.#timer ??= new InputTimeout(() => this.#abandon(), unreadMs);

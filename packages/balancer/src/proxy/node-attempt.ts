@@ -1,5 +1,5 @@
-import { isIdempotent, isSafe } from '@limpet/core';
-import { halfCloseOf, promptMs } from '../connection/closing.ts';
+import { isIdempotent } from '@limpet/core';
+import { halfCloseOf } from '../connection/closing.ts';
 import { runGuarded } from '../connection/exceptions.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { ConnectionPool } from '../upstream/connection-pool.ts';
@@ -20,7 +20,6 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   readonly #node: NodeConnections;
   readonly #lastLines: string;
   readonly #ticket: QueueTicket;
-  readonly #sinceMs = performance.now();
   #hasHead = false;
 
   constructor(request: ProxyRequest, node: NodeConnections, lastLines: string) {
@@ -70,17 +69,13 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     super.head(head);
   }
 
-  /**
-   * A request that the app has not seen is not run: it leaves the queue, or the worker finds its connection closed. The exception is a
-   * beacon, which changes something and whose client has not waited for a response at all.
-   */
+  /** A request that the app has not seen is not run, unless it is a beacon: it is not sent, or the worker finds its connection closed. */
   override clientLeft(): void {
-    const { head, down } = this.#request;
     const { queue } = this.#node;
     const isQueued = this.#ticket.waiter !== null;
-    const isPrompt = halfCloseOf(down.connection) === 'prompt' || performance.now() - this.#sinceMs <= promptMs;
+    this.#request.clientLeft();
     if (this.#hasHead) super.clientLeft();
-    else if (isPrompt && !isSafe(head.method)) {
+    else if (this.#request.isBeacon) {
       if (!isQueued) queue.afterRead(() => runGuarded(this, () => this.#hasHead || super.clientLeft()));
     } else {
       queue.countGivenUp(this.#ticket);

@@ -8,12 +8,13 @@ import type {
   RequestId,
   SessionId,
 } from '@limpet/core';
-import { assert, internalHeaders, isIdempotent, isReplayable, Memo, parseIdempotencyDigests } from '@limpet/core';
+import { assert, internalHeaders, isReplayable, isSafe, Memo, parseIdempotencyDigests } from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { ByteRange, ByteSource } from '../connection/bytes.ts';
+import { halfCloseOf, promptMs } from '../connection/closing.ts';
 import { exceptions } from '../connection/exceptions.ts';
-import type { Downstream } from '../http/downstream.ts';
+import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { sendInPieces, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestBody } from '../http/request-body.ts';
@@ -97,7 +98,7 @@ const done: FinalResult = { kind: 'done' };
  *
  * Each step may wait, or end the request with an error page. `#advance` takes its result and begins the next step.
  */
-export class ProxyRequest {
+export class ProxyRequest implements DownstreamListener {
   idBytes = newRequestId();
   head: RequestHead;
   readonly body: RequestBody;
@@ -133,6 +134,8 @@ export class ProxyRequest {
   #router: Router | null = null;
   #releaseRetry: (() => void) | null = null;
   #isEventStream = false;
+  readonly #receivedMs = performance.now();
+  #leftAtMs: number | null = null;
 
   constructor(
     services: RequestServices,
@@ -177,6 +180,17 @@ export class ProxyRequest {
     return this.#sessions.length > 1;
   }
 
+  clientLeft(): void {
+    this.#leftAtMs ??= performance.now();
+  }
+
+  /** For a request whose client has left: it changes something, and the client has not waited for a response at all. So it is still sent. */
+  get isBeacon(): boolean {
+    if (isSafe(this.head.method)) return false;
+    const waitedMs = (this.#leftAtMs ?? performance.now()) - this.#receivedMs;
+    return waitedMs <= promptMs || halfCloseOf(this.down.connection) === 'prompt';
+  }
+
   /** Goes on to the next session id of the request: one that has ended must not hide one that is alive. */
   skipSession(): void {
     if (this.session === null || !this.hasOtherSessions) return;
@@ -218,13 +232,13 @@ export class ProxyRequest {
     if (this.#state === 'ended') return;
     if (step instanceof Promise) this.#await(step);
     else if (step !== null) this.end(step);
-    // A client's departure is reported only once: an endless response would otherwise hold its connection for ever.
-    else if (this.down.isGone && isIdempotent(this.head.method)) this.end(done);
+    else if (this.down.isGone && !this.isBeacon) this.end(done);
     else if (this.#state === 'choosing') this.#send();
     else this.#choose();
   }
 
   #await(step: Promise<FinalResult | null>): void {
+    this.down.listener ??= this;
     step.then((end) => this.#advance(end)).catch((error: unknown) => this.#fail(error));
   }
 

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
 import { InputTimeout } from '@limpet/transport';
 import httpProxy from 'http-proxy';
-import { closeWhenQuiet, lingeringClose } from '../connection/closing.ts';
+import { closeWhenQuiet, lingeringClose, promptMs } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -30,6 +30,11 @@ export class WebSocketUpgrade {
   #early: Buffer;
   readonly #onResponded: () => void;
   readonly #onDrain = (): void => void this.#response.emit('drain');
+  readonly #receivedMs = performance.now();
+  /** A client that ends its half after it has waited for the handshake has left. */
+  readonly #onEnd = (): void => {
+    if (this.down.status === 0 && performance.now() - this.#receivedMs > promptMs) this.socket.destroy();
+  };
 
   /** `onResponded`: called when its response is with the kernel, or the connection is a tunnel or closed. */
   constructor(request: IncomingMessage, socket: Socket, early: Buffer, onResponded: () => void) {
@@ -42,7 +47,7 @@ export class WebSocketUpgrade {
     this.down = new ClientDownstream(request, this.#response);
     this.down.isLast = true;
     this.#response.assignSocket(socket);
-    socket.on('drain', this.#onDrain);
+    socket.on('drain', this.#onDrain).once('end', this.#onEnd);
     this.#response.once('finish', () => {
       this.#detachResponse();
       lingeringClose(socket);
@@ -151,7 +156,7 @@ export class WebSocketUpgrade {
   }
 
   #detachResponse(): void {
-    this.socket.off('drain', this.#onDrain);
+    this.socket.off('drain', this.#onDrain).off('end', this.#onEnd);
     this.#response.detachSocket(this.socket);
     this.socket.off('close', this.#onResponded);
     this.#onResponded();

@@ -1,0 +1,121 @@
+// Each kind of request, in each place where it can wait, and each way in which its client can leave.
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { connect as connectHttp2, constants } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect as connectTls } from 'node:tls';
+import { Agent, request } from 'undici';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { waitUntil } from '../support/wait-until.ts';
+import { block, busyApp, times, tlsFlags, untilInFlight } from './busy.ts';
+
+interface Kind {
+  readonly method: string;
+  readonly lines?: string;
+  readonly body?: string;
+}
+
+const kinds: Readonly<Record<string, Kind>> = {
+  'a GET': { method: 'GET' },
+  'a POST': { method: 'POST', body: '{}' },
+  'an upload': { method: 'POST', body: 'x'.repeat(70_000) },
+  'a WebSocket': {
+    method: 'GET',
+    lines:
+      'connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n',
+  },
+};
+
+/** Sends a request on a connection of its own, and returns how its client leaves. `at` chooses among the ways to leave. */
+type Send = (tcp: Socket, kind: Kind, path: string, at: number) => Promise<() => void>;
+
+const secure = (socket: Socket, protocol: string): Socket =>
+  connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [protocol] }).on('error', () => {});
+
+const overHttp1 =
+  (wrap: (tcp: Socket) => Socket = (tcp) => tcp): Send =>
+  async (tcp, { method, lines = '', body = '' }, path, at) => {
+    const socket = wrap(tcp).resume();
+    const length = body === '' ? '' : `content-length: ${body.length}\r\n`;
+    const head = `${method} ${path} HTTP/1.1\r\nhost: localhost\r\n${lines}${length}\r\n`;
+    await new Promise((resolve) => socket.write(head + body, resolve));
+    return () => void (at % 2 === 0 ? socket.destroy() : tcp.resetAndDestroy());
+  };
+
+const overHttp2: Send = async (tcp, { method, body }, path, at) => {
+  const session = connectHttp2('https://localhost', { createConnection: () => secure(tcp, 'h2') }).on(
+    'error',
+    () => {},
+  );
+  await once(session, 'remoteSettings');
+  const stream = session.request({ ':method': method, ':path': path }).on('error', () => {});
+  if (body !== undefined) await new Promise((resolve) => stream.end(body, () => resolve(null)));
+  return () => (at % 2 === 0 ? stream.close(constants.NGHTTP2_CANCEL) : session.destroy());
+};
+
+describe.each<{ name: string; flags: readonly string[]; send: Send }>([
+  { name: 'in the fast lane', flags: [], send: overHttp1() },
+  { name: 'in the careful lane', flags: ['--lane', 'careful'], send: overHttp1() },
+  { name: 'with TLS', flags: tlsFlags, send: overHttp1((tcp) => secure(tcp, 'http/1.1')) },
+  { name: 'with HTTP/2', flags: [...tlsFlags, '--http2'], send: overHttp2 },
+])('$name', ({ flags, send }) => {
+  const dispatcher = new Agent({ connect: { rejectUnauthorized: false } });
+  const sockets: Socket[] = [];
+  let cluster: SpawnedCluster;
+  let clicks = 0;
+  beforeAll(async () => {
+    cluster = await startClusterForFile({ app: busyApp, nodes: 1, flags });
+    return async () => {
+      for (const socket of sockets) socket.destroy();
+      await dispatcher.destroy();
+    };
+  });
+
+  const urlOf = (path: string): URL => new URL(path, cluster.url);
+  const get = async (path: string): Promise<string> => (await request(urlOf(path), { dispatcher })).body.text();
+
+  async function sendAs(name: string, kind: Kind, at: number): Promise<() => void> {
+    const tcp = connect({ port: Number(urlOf('/').port), host: '127.0.0.1', noDelay: true }).on('error', () => {});
+    sockets.push(tcp);
+    await once(tcp, 'connect');
+    return send(tcp, kind, `/?name=${name}`, at);
+  }
+
+  /** Twenty clients wait and leave, and then one stays. `resume` lets the app run again. Returns the names that the app has seen. */
+  async function leaveUntil(kind: Kind, resume: () => unknown): Promise<readonly string[]> {
+    const prefix = `click${clicks++}-`;
+    const leaves = await Promise.all(times(20, (at) => sendAs(`${prefix}gone${at}`, kind, at)));
+    // A client that leaves sooner counts as the sender of a beacon, and one that closes may still listen for as long.
+    await sleep(500);
+    for (const leave of leaves) leave();
+    await sleep(500);
+    const leave = await sendAs(`${prefix}stays`, kind, 0);
+    await resume();
+    const seenNow = async (): Promise<string[]> =>
+      (JSON.parse(await get('/')) as { seen: string[] }).seen.flatMap((name) => name.split(prefix)[1] ?? []);
+    await waitUntil(async () => (await seenNow()).includes('stays'), { what: 'the request of the client that stays' });
+    leave();
+    await untilInFlight(cluster, 0);
+    return seenNow();
+  }
+
+  describe.each(Object.entries(kinds).filter(([, { lines }]) => send !== overHttp2 || lines === undefined))(
+    '%s is not run if its client has left',
+    (_, kind) => {
+      test('while the app was blocked', async () => {
+        expect(await leaveUntil(kind, await block(cluster, get))).toEqual(['stays']);
+      });
+
+      test('while the app started again', async () => {
+        const hold = join(cluster.folder, 'hold');
+        writeFileSync(hold, '');
+        await cluster.kill('n1');
+        expect(await leaveUntil(kind, () => rmSync(hold))).toEqual(['stays']);
+        await cluster.settled();
+      });
+    },
+  );
+});
