@@ -9,6 +9,7 @@ import { WebSocketServer } from 'ws';
 while (existsSync('hold')) await sleep(10);
 
 const seen = [];
+const queries = [];
 let pages = 0;
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
 const slowDown = (turns) => turns > 0 && setImmediate(() => pause() && slowDown(turns - 1));
@@ -21,9 +22,12 @@ app.use((req, _, next) => {
 app.get('/block', ({ query: { file } }, res) => {
   writeFileSync(file, '');
   while (!existsSync(`${file}.end`)) pause();
+  for (const query of queries.splice(0)) query.end();
   slowDown(30);
   res.end('done');
 });
+// Waits as for a database, and responds at the end of the next block.
+app.get('/query', (_, res) => queries.push(res));
 app.use(session({ secret: 'busy', resave: false, saveUninitialized: true }));
 app.get('/page', (req, res) => {
   for (const endsAt = performance.now() + Number(req.query.ms); performance.now() < endsAt; );

@@ -1,6 +1,8 @@
 // For the tests that keep the node of busy-app.mjs busy.
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fetchOnce } from '../support/client.ts';
@@ -29,6 +31,20 @@ export async function block(
     writeFileSync(`${file}.end`, '');
     return response;
   };
+}
+
+/** Sends a request on a connection of its own. */
+export async function sendAlone({ url }: SpawnedCluster, target: string, cookie = ''): Promise<Socket> {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+  await once(socket, 'connect');
+  socket.write(`${target} HTTP/1.1\r\nhost: localhost\r\ncookie: ${cookie}\r\ncontent-length: 0\r\n\r\n`);
+  return socket.resume();
+}
+
+/** The names with this prefix of the requests that the app has seen. */
+export async function seenOf({ url }: SpawnedCluster, prefix: string): Promise<readonly string[]> {
+  const { seen } = (await fetchOnce(url)).json() as { seen: string[] };
+  return seen.filter((name) => name.startsWith(prefix));
 }
 
 export async function readMetric({ adminUrl }: SpawnedCluster, name: string): Promise<number> {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
@@ -9,29 +9,18 @@ import { WebSocket } from 'ws';
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
-import { busyApp as app, block, readMetric, times, untilInFlight } from './busy.ts';
+import { busyApp as app, block, readMetric, seenOf, sendAlone, times, untilInFlight } from './busy.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 1, flags: ['--health-path', '/health'] });
 });
 
-/** Sends a request on a connection of its own. */
-async function send(target: string, cookie = ''): Promise<Socket> {
-  const socket = connect(Number(new URL(cluster.url).port), '127.0.0.1').on('error', () => {});
-  await once(socket, 'connect');
-  socket.write(`${target} HTTP/1.1\r\nhost: localhost\r\ncookie: ${cookie}\r\ncontent-length: 0\r\n\r\n`);
-  return socket.resume();
-}
-
-async function seenOf(kind: string): Promise<readonly string[]> {
-  const { seen } = (await fetchOnce(cluster.url)).json() as { seen: string[] };
-  return seen.filter((name) => name.startsWith(kind));
-}
+const send = (target: string, cookie?: string): Promise<Socket> => sendAlone(cluster, target, cookie);
 
 test('holds no long poll back, however many there are', async () => {
   const polls = await Promise.all(times(700, (at) => send(`GET /poll?name=poll${at}`)));
-  await waitUntil(async () => (await seenOf('poll')).length === 700, { what: 'the app to have all polls' });
+  await waitUntil(async () => (await seenOf(cluster, 'poll')).length === 700, { what: 'the app to have all polls' });
   for (const poll of polls) poll.resetAndDestroy();
   await untilInFlight(cluster, 0);
 });
@@ -49,8 +38,8 @@ test('runs no request whose client has left, whether it was in the queue or in a
   for (const socket of leaving) socket.destroy();
   await untilInFlight(cluster, 3);
   await unblock();
-  await waitUntil(async () => (await seenOf('beacon')).length === 2, { what: 'both beacons' });
-  expect(await seenOf('gone')).toEqual([]);
+  await waitUntil(async () => (await seenOf(cluster, 'beacon')).length === 2, { what: 'both beacons' });
+  expect(await seenOf(cluster, 'gone')).toEqual([]);
   user.close();
 });
 

@@ -4,12 +4,15 @@ import { SendRate } from './send-rate.ts';
 /** A ping that ends at `atMs`, and the requests that were responded to meanwhile. */
 type Ping = readonly [atMs: number, tookMs: number, requests: number];
 
-function afterPings(pings: readonly Ping[], rate = new SendRate()): SendRate {
+/** `givenUp`: the clients that give up during each ping. */
+function afterPings(pings: readonly Ping[], givenUp = 100): SendRate {
+  const rate = new SendRate();
   for (const [atMs, tookMs, requests] of pings) {
     for (let count = 0; count < requests; count += 1) {
       rate.countEnded();
       rate.countResponse();
     }
+    for (let count = 0; count < givenUp; count += 1) rate.countGivenUp();
     rate.endPing(tookMs, atMs);
   }
   return rate;
@@ -41,6 +44,14 @@ test('sends at least the usual number of requests if a job has delayed the ping'
     [0, 1_000, 100],
   ]);
   expect(sendForSecond(rate, 0)).toBeGreaterThan(380);
+});
+
+test('sets no limit for a crowd in which hardly anybody gives up', () => {
+  const pings: readonly Ping[] = [
+    [-2_000, 400, 200],
+    [0, 1_000, 500],
+  ];
+  expect([0, 25, 26].map((givenUp) => afterPings(pings, givenUp).isLimited)).toEqual([false, false, true]);
 });
 
 test.each<[string, readonly Ping[]]>([

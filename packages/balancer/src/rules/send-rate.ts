@@ -2,6 +2,8 @@
 const [behindMs, behindRequests] = [200, 64];
 /** A limit begins when a ping takes this long, and the worker has been behind within `againMs` before. Once, it may have run a job. */
 const [farBehindMs, againMs] = [600, 8_000];
+/** More clients than this share of the responses must also have given up. A crowd that waits is served soonest without a limit. */
+const givenUpShare = 0.05;
 /** The limit doubles within this time, and ends after `limitMs`, unless the worker falls behind again. */
 const [doubledAfterMs, limitMs] = [4_000, 6_000];
 /** Requests may go together for at most this much of the rate. */
@@ -20,8 +22,9 @@ export class SendRate {
   /** The earlier requests that have ended during the running ping. */
   #ended = 0;
   #behindAtMs = Number.NEGATIVE_INFINITY;
-  /** The responses since the worker was last behind. */
+  /** The responses, and the clients that have given up, since the worker was last behind. */
   #responses = 0;
+  #givenUp = 0;
 
   get isLimited(): boolean {
     return this.#perMs > 0;
@@ -36,14 +39,20 @@ export class SendRate {
     this.#responses += 1;
   }
 
+  countGivenUp(): void {
+    this.#givenUp += 1;
+  }
+
   /** If the worker is behind, the rate at which it has worked becomes the limit. */
   endPing(tookMs: number, nowMs: number): void {
     const [ended, responses, sinceMs] = [this.#ended, this.#responses, nowMs - this.#behindAtMs];
     this.#ended = 0;
     if (ended < behindRequests || tookMs < behindMs) return;
+    const isTooLate = tookMs >= farBehindMs && sinceMs <= againMs && this.#givenUp > givenUpShare * responses;
     this.#behindAtMs = nowMs;
     this.#responses = 0;
-    if (!this.isLimited && (tookMs < farBehindMs || sinceMs > againMs)) return;
+    this.#givenUp = 0;
+    if (!this.isLimited && !isTooLate) return;
     // A job may have taken most of the ping's time, so the limit is never below what was served on average.
     this.#perMs = Math.max(ended / tookMs, responses / sinceMs);
     this.#limitedAtMs = nowMs;

@@ -117,6 +117,7 @@ export class NodeQueue {
   /** The client has left before its response began. */
   countGivenUp({ hasWaited }: QueueTicket): void {
     if (hasWaited) this.#line.countGivenUp();
+    this.#rate.countGivenUp();
   }
 
   /** Calls `act` when the worker has read all that was sent so far. `act` must not throw. */
