@@ -97,8 +97,8 @@ export class HealthMonitor {
       // On a busy machine the kernel may not have told yet whether a debugger holds the worker. The line about it waits for that.
       const worker = this.#workers.find(effect.node, effect.incarnation);
       const check = effect.kind === 'kill' || worker === null ? undefined : this.#debuggerChecks.get(worker);
-      if (check === undefined) this.#perform(effect);
-      else void check.then(() => this.#perform(effect));
+      if (worker === null || check === undefined) this.#perform(effect);
+      else void check.then(() => isEnding(worker) || this.#perform(effect));
     }
     if (effects.some(({ kind }) => kind === 'suspect' || kind === 'cleared')) {
       for (const balancer of this.#environment.control.of('balancer')) this.sendSuspects(balancer);
@@ -206,6 +206,10 @@ export class HealthMonitor {
     this.#environment.emit({ kind: 'health', change, node, incarnation, clock, silentMs, guard, message });
   }
 }
+
+/** An inspection of such a worker finds no debugger, so a line that has waited for it would be false. */
+const isEnding = ({ signalAt, hung, running }: WorkerProcess): boolean =>
+  signalAt !== null || hung !== null || running.dead;
 
 /** For people: `its loop has been blocked for 1.2 s`. */
 function silence(clock: SilenceCause, ms: number): string {
