@@ -44,8 +44,9 @@ test('the disk is full when a node dies: failed over and told; with room again t
   await cluster.settled();
   const told = (): readonly string[] =>
     cluster.events.map(({ msg }) => String(msg)).filter((text) => text.includes('ENOSPC'));
+  const death = await waitUntil(() => eventOf(cluster, 'death'), { what: 'the final report of the death' });
+  expect(death).toMatchObject({ node: 'n2', lost: 0 });
   expect(told()).toContainEqual(expect.stringContaining('the list of nodes cannot be written to disk'));
-  expect(eventOf(cluster, 'death')).toMatchObject({ node: 'n2', lost: 0 });
 
   rmSync(filler);
   const before = told().length;
