@@ -5,20 +5,24 @@ import { printTable } from '../cluster.mjs';
 import { Connection, clickFor, signIn } from './client.mjs';
 import { measureSides, selectCases } from './sides.mjs';
 
-/** `clients`: how many keep the app busy while its capacity is measured. */
 const cases = {
-  usual: { about: 'pages of 2 ms', query: 'cpu=2', clients: 24 },
-  slow: { about: 'pages of 20 ms', query: 'cpu=20', clients: 24 },
-  database: { about: 'pages of 2 ms after a wait of 500 ms', query: 'cpu=2&wait=500', clients: 700 },
+  usual: { about: 'pages of 2 ms', cpu: 2 },
+  slow: { about: 'pages of 20 ms', cpu: 20 },
+  database: { about: 'pages of 2 ms after a wait of 500 ms', cpu: 2, wait: 500 },
 };
 const [overloadMs, afterMs, timeoutMs, calmMs] = [20_000, 15_000, 3_000, 1_000];
 
-async function measure(url, { query, clients }) {
-  const path = `/page?${query}`;
+/** So many keep the app busy while its capacity is measured. */
+const clients = 24;
+
+async function measure(url, { cpu, wait }) {
+  // The capacity is measured without the database: its clients would move in step, and leave the processors idle.
+  const page = `/page?cpu=${cpu}`;
+  const path = wait === undefined ? page : `${page}&wait=${wait}`;
   const cookies = await signIn(url, 2_000);
-  await clickFor(url, cookies.slice(0, 24), path, 2_000);
+  await clickFor(url, cookies.slice(0, clients), page, 2_000);
   // The mean wait gives the capacity without the ramps at both ends (Little's law).
-  const { waits } = await clickFor(url, cookies.slice(0, clients), path, 8_000);
+  const { waits } = await clickFor(url, cookies.slice(0, clients), page, 8_000);
   const steady = waits.slice(waits.length / 2, -clients);
   const capacity = (1_000 * clients * steady.length) / steady.reduce((sum, ms) => sum + ms, 0);
   const idle = [];
