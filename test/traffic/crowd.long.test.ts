@@ -52,7 +52,10 @@ describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) 
 
   /** A connection that has waited in the port's backlog for half a second, behind many others. */
   async function openBehindOthers(): Promise<Socket> {
-    const pid = Number((await cluster.status()).balancers[0]?.pid);
+    const { balancers, supervisor } = await cluster.status();
+    const pid = Number(balancers[0]?.pid);
+    // The supervisor would replace a balancer that is stopped for 3 s, which a busy machine can need for these connections.
+    process.kill(supervisor.pid, 'SIGSTOP');
     process.kill(pid, 'SIGSTOP');
     const first = (await open()).resume().end();
     const others = await Promise.all(times(1_000, open));
@@ -62,6 +65,7 @@ describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) 
     process.kill(pid, 'SIGSTOP');
     await sleep(500);
     process.kill(pid, 'SIGCONT');
+    process.kill(supervisor.pid, 'SIGCONT');
     await Promise.all(others.map((socket) => once(socket.resume().end(), 'close')));
     return last;
   }
