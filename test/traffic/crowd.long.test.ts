@@ -90,8 +90,7 @@ describe.each<{ name: string; flags: readonly string[]; speak: (socket: Socket) 
       let before = pages;
       const get = speak(await open());
       for (; pages < 4 * users; before = ++pages) {
-        // A round has to take longer than all TLS handshakes, which a busy machine slows down more than it does these pages.
-        expect(await get('/page?ms=15')).toBe(200);
+        expect(await get('/page?ms=5')).toBe(200);
         slowest = Math.max(slowest, pages - before);
       }
     };
