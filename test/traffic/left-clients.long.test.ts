@@ -1,4 +1,4 @@
-// Each kind of request, in each place where it can wait, and each way in which its client can leave.
+// Requests of each kind wait for a blocked or a starting app, and their clients close, reset or cancel.
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { connect as connectHttp2, constants } from 'node:http2';

@@ -69,7 +69,7 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     super.head(head);
   }
 
-  /** A request that the app has not seen is not run, unless it is a beacon: it is not sent, or the worker finds its connection closed. */
+  /** A request that the app has not seen leaves the queue, or the worker finds its connection closed. A beacon still runs. */
   override clientLeft(): void {
     const { queue } = this.#node;
     const isQueued = this.#ticket.waiter !== null;
