@@ -12,5 +12,5 @@ export { every, idleTurnMs, Pace, processPace } from './process/pace.ts';
 export { availableProcessors, isOutOfFiles, readOpenFilesMax, watchUsage } from './process/resources.ts';
 export { lowerHelperPriority } from './process/thread-priority.ts';
 export { writeLog } from './process/write-log.ts';
-export { Certificates, stampOf, tlsVersionMin } from './tls/certificates.ts';
+export { type CertificatePair, Certificates, stampOf, tlsVersionMin } from './tls/certificates.ts';
 export { forwardSecretCiphers, isCipherList, type TlsTrust, trustOf } from './tls/trust.ts';

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { once } from 'node:events';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, type SecureVersion } from 'node:tls';
@@ -36,18 +37,30 @@ interface Visit {
 interface Client {
   readonly version?: SecureVersion;
   readonly servername?: string;
+  readonly ecdhCurve?: string;
 }
+
+/** The client's key share is for its first curve. The server lacks that one, and asks for a second hello. */
+const secondHello = 'ffdhe6144:X25519';
 
 /** One connection with one request, and the ticket that came with it. */
 function visit(
   port: number,
-  { version = 'TLSv1.3', servername = 'one.example' }: Client,
+  { version = 'TLSv1.3', servername = 'one.example', ecdhCurve = 'auto' }: Client,
   session?: Buffer,
 ): Promise<Visit> {
   return new Promise((resolve, reject) => {
     const versions = { minVersion: version, maxVersion: version };
     const old = session === undefined ? {} : { session };
-    const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, servername, ...versions, ...old });
+    const socket = connect({
+      port,
+      host: '127.0.0.1',
+      rejectUnauthorized: false,
+      servername,
+      ecdhCurve,
+      ...versions,
+      ...old,
+    });
     let latest = session ?? Buffer.alloc(0);
     socket.on('session', (ticket) => {
       latest = ticket;
@@ -69,7 +82,9 @@ describe.each<Client>([
   { version: 'TLSv1.2', servername: 'two.example' },
   { version: 'TLSv1.3', servername: 'two.example' },
   { version: 'TLSv1.3', servername: 'elsewhere.example' },
-])('tickets: $version, $servername', (client) => {
+  { version: 'TLSv1.3', servername: 'one.example', ecdhCurve: secondHello },
+  { version: 'TLSv1.3', servername: 'two.example', ecdhCurve: secondHello },
+])('tickets: $version, $servername, $ecdhCurve', (client) => {
   test('resumes a session at a balancer with the same key, and not at one with another key', async () => {
     const key = randomBytes(48);
     const [one, two, stranger] = [await start(key), await start(key), await start(randomBytes(48))];
@@ -93,6 +108,21 @@ describe.each<Client>([
     while (!again.isReused) again = await visit(two.port, client, after.session);
     expect((await visit(two.port, client, before.session)).isReused).toBe(false);
   });
+});
+
+test.each(['one.example', 'two.example'])('agrees on HTTP/2 after a second hello for %s', async (servername) => {
+  const cluster = new TestCluster({ nodes: 1, welcome: { tls: [pair('one'), pair('two')], http2: true } });
+  clusters.push(cluster);
+  const to = {
+    port: await cluster.start(),
+    host: '127.0.0.1',
+    servername,
+    ca: readFileSync(pair(servername.slice(0, 3)).cert),
+  };
+  const socket = connect({ ...to, ecdhCurve: secondHello, ALPNProtocols: ['h2', 'http/1.1'] });
+  await once(socket, 'secureConnect');
+  expect(socket.alpnProtocol).toBe('h2');
+  socket.destroy();
 });
 
 test('resumes TLS sessions after the certificate is renewed', async () => {

@@ -1,6 +1,7 @@
-import type { Server, TLSSocket, TlsOptions, Server as TlsServer } from 'node:tls';
+import { Socket } from 'node:net';
+import { createSecureContext, type SecureContext, type Server, TLSSocket, type TlsOptions } from 'node:tls';
 import type { CertificateFiles } from '@limpet/core';
-import { Certificates, forwardSecretCiphers, stampOf, tlsVersionMin } from '@limpet/transport';
+import { type CertificatePair, Certificates, forwardSecretCiphers, stampOf, tlsVersionMin } from '@limpet/transport';
 import { certificateCheckMs, handshakeMs, tlsSessionMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 
@@ -24,6 +25,8 @@ export class Tls {
   readonly #ciphers: string;
   readonly #log: Logger;
   #certificates: Certificates;
+  /** Of the certificates other than the first. They are made anew when the files or the ticket key change. */
+  readonly #contexts = new Map<CertificatePair, SecureContext>();
   #stamp: string;
   #isRefused = false;
   #ticketKey: Buffer | null;
@@ -43,11 +46,32 @@ export class Tls {
 
   get options(): TlsOptions {
     return {
-      ...this.#context,
+      ...this.#optionsOf(this.#certificates.first),
       handshakeTimeout: handshakeMs,
-      ALPNProtocols: this.hasHttp2 ? ['h2', 'http/1.1'] : ['http/1.1'],
-      SNICallback: (name, done) => done(null, this.#certificates.contextFor(name)),
+      ALPNProtocols: this.#protocols,
+      SNICallback: (name, done) => done(null, this.#contextFor(name)),
     };
+  }
+
+  get #protocols(): string[] {
+    return this.hasHttp2 ? ['h2', 'http/1.1'] : ['http/1.1'];
+  }
+
+  /**
+   * Undefined means the server's own context, which has the first certificate. Node normally takes only the certificate from another
+   * context. But when TLS 1.3 needs a second hello, it takes everything from it: so it needs the same ciphers, ticket key and protocols.
+   */
+  #contextFor(name: string): SecureContext | undefined {
+    const pair = this.#certificates.pairFor(name);
+    if (pair === undefined || pair === this.#certificates.first) return undefined;
+    let secureContext = this.#contexts.get(pair);
+    if (secureContext === undefined) {
+      secureContext = createSecureContext(this.#optionsOf(pair));
+      // A context has no option for ALPN. It negotiates a protocol once a server's socket has been made with it.
+      new TLSSocket(new Socket(), { isServer: true, secureContext, ALPNProtocols: this.#protocols }).destroy();
+      this.#contexts.set(pair, secureContext);
+    }
+    return secureContext;
   }
 
   /** Sets the key for session tickets. Clients with a ticket of another key need a full handshake. */
@@ -55,12 +79,13 @@ export class Tls {
     if (this.#ticketKey?.equals(ticketKey)) return;
     this.#ticketKey = ticketKey;
     this.#server?.setTicketKeys(ticketKey);
+    this.#contexts.clear();
   }
 
-  /** The default context, used when SNI matches no certificate. */
-  get #context(): TlsOptions {
+  #optionsOf(pair: CertificatePair): TlsOptions {
     return {
-      ...this.#certificates.first,
+      ...pair,
+      honorCipherOrder: true,
       minVersion: tlsVersionMin,
       ciphers: this.#ciphers,
       sessionIdContext,
@@ -87,7 +112,8 @@ export class Tls {
     this.#stamp = stamp;
     try {
       this.#certificates = new Certificates(this.#files);
-      server.setSecureContext(this.#context);
+      this.#contexts.clear();
+      server.setSecureContext(this.#optionsOf(this.#certificates.first));
       this.#isRefused = false;
       this.#log.warn({}, 'new certificates are in use');
     } catch (error) {
@@ -102,7 +128,7 @@ export class Tls {
  * leave any number of connections open. The event is Node's own, and undocumented; `hostile.long.test.ts` leaves connections behind without
  * it.
  */
-export function closeOnTlsError(server: TlsServer): void {
+export function closeOnTlsError(server: Server): void {
   // Avoids duplicate listeners: a connection is emitted again after each ignored upgrade.
   server.on('secureConnection', (secure: TLSSocket) => secure.off('_tlsError', close).on('_tlsError', close));
 }

@@ -10,10 +10,10 @@ const fixture = (name: string): string =>
   fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url));
 const pair = (name: string) => ({ cert: fixture(`${name}.cert.pem`), key: fixture(`${name}.key.pem`) });
 
-test('has no context for an unknown name or an address', () => {
+test('has no certificate for an unknown name or an address', () => {
   const certificates = new Certificates([pair('one'), pair('two')]);
-  expect(certificates.contextFor('two.example')).toBeDefined();
-  expect(certificates.contextFor('a.two.example')).not.toBe(certificates.contextFor('one.example'));
+  expect(certificates.pairFor('two.example')).toBeDefined();
+  expect(certificates.pairFor('a.two.example')).not.toBe(certificates.pairFor('one.example'));
   for (const name of [
     'three.example',
     'a.b.two.example',
@@ -24,7 +24,7 @@ test('has no context for an unknown name or an address', () => {
     '',
     '__proto__',
   ])
-    expect(certificates.contextFor(name), name).toBeUndefined();
+    expect(certificates.pairFor(name), name).toBeUndefined();
 });
 
 test.each([

@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
-import { createSecureContext, type SecureContext } from 'node:tls';
+import { createSecureContext } from 'node:tls';
 import { type CertificateFiles, LimpetError } from '@limpet/core';
 
 /** RFC 8996 deprecates older versions. */
@@ -8,10 +8,13 @@ export const tlsVersionMin = 'TLSv1.2';
 
 const dnsName = /^[A-Za-z0-9._-]{1,253}$/;
 
-interface LoadedCertificate {
+export interface CertificatePair {
   readonly cert: Buffer;
   readonly key: Buffer;
-  readonly context: SecureContext;
+}
+
+interface LoadedCertificate {
+  readonly pair: CertificatePair;
   readonly leaf: X509Certificate;
 }
 
@@ -25,19 +28,19 @@ export class Certificates {
   }
 
   /** For clients that name no host, or one that is in no certificate: the first pair. */
-  get first(): { readonly cert: Buffer; readonly key: Buffer } {
+  get first(): CertificatePair {
     const [first] = this.#loaded;
     if (first === undefined) throw new Error('broken invariant: the list of certificates is empty');
-    return first;
+    return first.pair;
   }
 
   /**
    * The first certificate that is valid for the name. The name is untrusted and Node throws on some inputs, so only names with DNS syntax
    * are looked up (RFC 6066 §3, RFC 9525).
    */
-  contextFor(name: string): SecureContext | undefined {
+  pairFor(name: string): CertificatePair | undefined {
     if (!dnsName.test(name)) return undefined;
-    return this.#loaded.find(({ leaf }) => leaf.checkHost(name) !== undefined)?.context;
+    return this.#loaded.find(({ leaf }) => leaf.checkHost(name) !== undefined)?.pair;
   }
 }
 
@@ -66,7 +69,8 @@ function loadPair(files: CertificateFiles): LoadedCertificate {
   });
   if (isLocked(key)) throw new LimpetError('LIMPET_TLS', { file: files.key, why: unlock });
   try {
-    return { cert, key, leaf, context: createSecureContext({ cert, key, minVersion: tlsVersionMin }) };
+    createSecureContext({ cert, key });
+    return { pair: { cert, key }, leaf };
   } catch (error) {
     const why = `it is no key in PEM for the certificate ${files.cert}`;
     const found = isMisordered(cert, key) ? { file: files.cert, why: reorder } : { file: files.key, why };
