@@ -79,3 +79,17 @@ test('start: one node of two cannot start: the other serves, status says why', a
   expect(seen.join()).not.toContain('no disk');
   expect((await fetchOnce(cluster.url)).body).toBe('fine');
 });
+
+test('start: a Node whose responses get past the gate: does not run the app, and says why', async () => {
+  const folder = temporaryFolder();
+  const bypass = `require('node:http').ServerResponse.prototype._writeRaw = function (data) {
+    require('node:fs').writeSync(this.socket._handle.fd, data);
+  };`;
+  writeFileSync(join(folder, 'bypass.cjs'), bypass);
+  writeFileSync(join(folder, 'app.mjs'), "console.log('the app runs');");
+  const env = { NODE_OPTIONS: '--require ./bypass.cjs' };
+  const cluster = await startClusterForFile({ app: 'app.mjs', folder, nodes: 1, env, waitReady: false });
+  expect(await cluster.ended()).toBe(1);
+  expect(cluster.output()).toContain('LIMPET_GATE_BYPASSED: under Node');
+  expect(cluster.output()).not.toContain('the app runs');
+});

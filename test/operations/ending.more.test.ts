@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
-import { get, type IncomingMessage } from 'node:http';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { get, type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
@@ -10,7 +10,7 @@ import { operate } from '../support/operate.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 
 /** `/slow` runs until the file `confirmed` exists. The app ends as Nest does, by raising the signal again. */
-const app = `import { existsSync, writeFileSync } from 'node:fs';
+const app = `import { existsSync, readFileSync, writeFileSync } from 'node:fs';
   import { createServer } from 'node:http';
   createServer((req, res) => {
     if (req.url === '/events') return res.writeHead(200, { 'Content-Type': 'text/event-stream' }).write('data: hello\\n\\n');
@@ -71,6 +71,61 @@ describe('limpet stop', () => {
     expect(await order.result).toBe('cut');
     expect(cluster.output()).toMatch(said);
   });
+});
+
+describe('a signal to all processes', () => {
+  /** The app's cleanup takes a moment, and its preload exits at once, as a tracing agent does. */
+  const cleaningApp = (method: string, signal: string) => `import { appendFileSync } from 'node:fs';
+    import { createServer } from 'node:http';
+    const note = (text) => appendFileSync('notes', text + ' ');
+    const server = createServer((req, res) => req.resume().on('end', () => res.end('saved'))).listen(process.env.PORT);
+    process.${method}('${signal}', () => {
+      note('begun');
+      server.close(() => setTimeout(() => (note('ended'), process.exit(0)), 300));
+    });`;
+
+  async function startCleaning(method: string, signal: string, preload = '') {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, 'app.mjs'), cleaningApp(method, signal));
+    writeFileSync(join(folder, 'agent.cjs'), preload);
+    writeFileSync(join(folder, 'notes'), '');
+    const flags = ['--kill-timeout', '1m', '--stop-timeout', '1m'];
+    const env = { NODE_OPTIONS: '--require ./agent.cjs' };
+    const cluster = await startCluster({ app: 'app.mjs', folder, nodes: 1, flags, env });
+    return { cluster, notes: () => readFileSync(join(folder, 'notes'), 'utf8') };
+  }
+
+  test.each([
+    ['once', 'SIGTERM', '', 'begun ended '],
+    ['on', 'SIGINT', '', 'begun ended '],
+    ['on', 'SIGTERM', "process.on('SIGTERM', () => setImmediate(process.exit))", 'begun '],
+  ] as const)(
+    'runs a listener of %s(%s) once, after an upload that was under way %s',
+    async (method, signal, preload, expected) => {
+      const { cluster, notes } = await startCleaning(method, signal, preload);
+      const upload = request(cluster.url, { method: 'POST', headers: { Expect: '100-continue' } });
+      await once(upload, 'continue');
+      for (const pid of cluster.pids()) process.kill(pid, signal);
+      // Longer than a worker holds a signal that is meant for it alone.
+      await spanOf(1_500);
+      const [response] = (await once(upload.end('text'), 'response')) as [IncomingMessage];
+      expect(response.resume().statusCode).toBe(200);
+      expect(await cluster.ended()).toBe(0);
+      expect(notes()).toBe(expected);
+      expect(troubleOf(cluster)).toEqual([]);
+    },
+  );
+
+  test.each(['once', 'on'])(
+    'lets a cleanup with %s end that has begun before the supervisor got its signal',
+    async (method) => {
+      const { cluster, notes } = await startCleaning(method, 'SIGTERM');
+      await cluster.kill('n1', 'SIGTERM');
+      await waitUntil(() => notes() !== '', { what: 'the cleanup' });
+      expect(await cluster.stop()).toBe(0);
+      expect(notes()).toBe('begun ended ');
+    },
+  );
 });
 
 describe('a restart of the only node', () => {

@@ -2,6 +2,7 @@ import {
   createFirstRankTest,
   createRank,
   formatAddress,
+  hasMember,
   LimpetError,
   parseReplayables,
   parseSessionId,
@@ -12,6 +13,7 @@ import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@lim
 import { createSessionIdGenerator } from '@limpet/session-log';
 import { lowerHelperPriority, spareUnsentResponses } from '@limpet/transport';
 import { RunningRequests } from './admission/admission.ts';
+import { proveGate } from './admission/gate-proof.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
 import { MemoryFindings } from './app-memory/memory-findings.ts';
@@ -116,6 +118,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   leaveWhenRefusing(worker, ownPorts, peers);
   const listener = interceptListen(worker, { admission, readiness, earlySocket, ownPorts, notes });
   renewSocketsWhenTold(worker, [listener, peers, calls], notes);
+  await proveGate(parts.endpoint.makePrivate()).catch(endWithout);
   await awaitTurnToLoad(control, start);
   prepareLazyFramework();
 }
@@ -145,7 +148,7 @@ function watchProcessEnd(run: WorkerIdentity): WorkerProcessParts {
     tracer,
   );
   beforeOwnSignal((signal) => {
-    stopper.standAside(signal);
+    stopper.signals.standAside(signal);
     if (isFatal(signal)) writeCrashReport(1);
   });
   closeDebuggerAtExit();
@@ -244,15 +247,18 @@ function installRuntime(
 }
 
 function stopWhenTold(worker: WorkerWithStore, admission: AppRequestHandler, peers: AppPeers): void {
-  const { control, running, webSockets, stopper, store } = worker;
-  stopper.watch(
-    admission,
-    () => control.connected,
-    orphanGraceMs,
-    () => store.flush(),
-  );
+  const { run, control, views, running, webSockets, stopper, store } = worker;
+  stopper.watch(admission, {
+    isSupervised: () => control.connected,
+    isMember: () => views.current !== null && hasMember(views.current, run.node, run.incarnation),
+    graceMs: orphanGraceMs,
+    flush: () => store.flush(),
+  });
   control.onMessage((message) => {
-    if (message.kind === 'close-websockets') void webSockets.closeAll(0);
+    if (message.kind === 'close-websockets') {
+      stopper.expect();
+      void webSockets.closeAll(0);
+    }
     if (message.kind === 'flush') void flush(store, running, control);
     if (message.kind === 'stop') {
       const last = () => Promise.all([message.flushes ? store.flush() : store.leave(), peers.close()]);

@@ -2,17 +2,21 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { GracefulStop } from './stop.ts';
 
 /** A worker that has got SIGTERM. The test controls its clock, and its link to the supervisor. */
-function signalledWorker(isLinked: boolean) {
+function signalledWorker(isLinked: boolean, isMember = true) {
   vi.useFakeTimers();
-  const on = vi.spyOn(process, 'on').mockReturnValue(process);
   onTestFinished(() => void vi.useRealTimers());
   const unused = null as never;
   const stopper = new GracefulStop(unused, unused, unused);
-  const worker = { isLinked, stop: vi.spyOn(stopper, 'stop').mockResolvedValue() };
-  stopper.watch(unused, () => worker.isLinked, 5_000, unused);
-  const [, onSignal] = on.mock.calls.find(([signal]) => signal === 'SIGTERM') ?? [];
-  on.mockRestore();
-  onSignal?.();
+  const hold = vi.spyOn(stopper.signals, 'hold').mockReturnValue();
+  const release = vi.spyOn(stopper.signals, 'release');
+  const worker = { isLinked, stopper, release, stop: vi.spyOn(stopper, 'stop').mockResolvedValue() };
+  stopper.watch(unused, {
+    isSupervised: () => worker.isLinked,
+    isMember: () => isMember,
+    graceMs: 5_000,
+    flush: unused,
+  });
+  hold.mock.lastCall?.[0]();
   return worker;
 }
 
@@ -26,12 +30,26 @@ test('stops at a signal that comes just before the link of a dead supervisor clo
   worker.isLinked = false;
   vi.runAllTimers();
   expect(worker.stop).toHaveBeenCalledOnce();
+  expect(worker.release).not.toHaveBeenCalled();
 });
 
-test('ignores a signal while the supervisor lives, also if that dies later', () => {
+test('leaves a signal to the app while the supervisor lives, also if that dies later', () => {
   const worker = signalledWorker(true);
+  expect(worker.release).not.toHaveBeenCalled();
   vi.advanceTimersByTime(2_000);
+  expect(worker.release).toHaveBeenCalledOnce();
   worker.isLinked = false;
   vi.runAllTimers();
   expect(worker.stop).not.toHaveBeenCalled();
+});
+
+test('keeps a signal from the app when the stop of the cluster follows', () => {
+  const worker = signalledWorker(true);
+  worker.stopper.expect();
+  vi.runAllTimers();
+  expect(worker.release).not.toHaveBeenCalled();
+});
+
+test('gives a signal at once to an app that does not serve yet', () => {
+  expect(signalledWorker(true, false).release).toHaveBeenCalledOnce();
 });

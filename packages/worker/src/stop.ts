@@ -1,25 +1,21 @@
 import { printable } from '@limpet/core';
-import { afterInput } from '@limpet/transport';
+import { afterInput, InputTimeout } from '@limpet/transport';
 import type { RunningRequest, RunningRequests } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { WebSockets } from './http/websockets.ts';
 import type { AppSocketPath } from './listen/app-socket.ts';
 import { isEventStream, serveUntilLull } from './lull.ts';
+import { StopSignals } from './process/stop-signals.ts';
 
 /** The time for the app's own shutdown, unless the supervisor sets one. */
 const ownEndMsDefault = 2_000;
 /** A balancer that has not closed its connections within this time is paused, or has not been told of the stop. */
 const disconnectMs = 2_000;
 const recheckMs = 5;
-/** A signal may come before the close of a dead supervisor's link. It still counts if the link closes within this time. */
-const linkCloseMs = 1_000;
-/** The time in which a signal that the app has sent to itself reaches its listeners. */
-const ownSignalMs = 1_000;
+/** A signal to all processes may reach a worker first. Within this time the supervisor announces its stop, or its link closes. */
+const stopNoticeMs = 1_000;
 /** Requests that a message names. */
 const namedMax = 5;
-
-const signals = ['SIGTERM', 'SIGINT'] as const;
-type StopSignal = (typeof signals)[number];
 
 export interface StopTimes {
   /** The period over which WebSockets are closed. */
@@ -30,19 +26,25 @@ export interface StopTimes {
   readonly flushes?: boolean;
 }
 
+/** What a stop needs to know of the worker's place in its cluster. */
+export interface StopSurroundings {
+  isSupervised(): boolean;
+  /** Whether balancers may have requests for this worker. */
+  isMember(): boolean;
+  /** The time for requests in a stop without a supervisor. */
+  readonly graceMs: number;
+  flush(): Promise<unknown>;
+}
+
 export class GracefulStop {
+  readonly signals = new StopSignals();
   readonly #endpoint: AppSocketPath;
   readonly #running: RunningRequests;
   readonly #webSockets: WebSockets;
   #handler: AppRequestHandler | null = null;
   #stopping = false;
-  #graceMs = 0;
-  /** The signal listeners of preloads, such as tracing agents. */
-  #preloaded: ReadonlySet<unknown> = new Set();
-  /** The app has been told to end, and Limpet listens for no signal any more. */
-  #hasSignalled = false;
-  readonly #own = (): void => this.#signalled();
-  #isSupervised: () => boolean = () => true;
+  /** When the stop of the whole cluster began. */
+  #expectedSinceMs: number | null = null;
   #flush: () => Promise<unknown> = async () => {};
   #onRefusing: (isOnlyNode: boolean) => void = () => {};
 
@@ -62,35 +64,25 @@ export class GracefulStop {
   }
 
   /**
-   * Ignores SIGTERM and SIGINT while there is a supervisor. A service manager signals every process of a cluster, and workers that exited
-   * at once would drop the requests that the supervisor is about to drain. Without a supervisor the signals stop the worker. The app's own
-   * signal listeners run as usual.
+   * A service manager signals every process of a cluster, and an app that ended at once would drop the requests that the supervisor is
+   * about to drain. So the app gets SIGTERM or SIGINT only when no stop has followed. Without a supervisor the signals stop the worker.
    */
-  watch(handler: AppRequestHandler, isSupervised: () => boolean, graceMs: number, flush: () => Promise<unknown>): void {
+  watch(handler: AppRequestHandler, { isSupervised, isMember, graceMs, flush }: StopSurroundings): void {
     this.#handler = handler;
-    this.#isSupervised = isSupervised;
-    this.#graceMs = graceMs;
     this.#flush = flush;
-    this.#preloaded = new Set(signals.flatMap((signal) => process.listeners(signal)));
-    for (const signal of signals) process.on(signal, this.#own);
-  }
-
-  /**
-   * Call before the app sends `signal` to itself. Limpet's listener would swallow it, and libraries such as signal-exit act only if theirs
-   * is the last listener. So Limpet does not listen until the signal has arrived.
-   */
-  standAside(signal: NodeJS.Signals): void {
-    if (!process.listeners(signal).includes(this.#own)) return;
-    process.removeListener(signal, this.#own);
-    setTimeout(() => this.#hasSignalled || process.on(signal, this.#own), ownSignalMs).unref();
-  }
-
-  #signalled(): void {
-    const stopUnsupervised = (): void => {
-      if (!this.#isSupervised()) void this.stopAlone(this.#graceMs);
+    const decide = (mayWait: boolean): void => {
+      if (!isSupervised()) void this.stopAlone(graceMs);
+      else if (!mayWait && !this.#stopping && this.#expectedSinceMs === null) this.signals.release();
     };
-    stopUnsupervised();
-    setTimeout(stopUnsupervised, linkCloseMs).unref();
+    this.signals.hold(() => {
+      decide(isMember());
+      new InputTimeout(() => decide(false), stopNoticeMs).unref();
+    });
+  }
+
+  /** The whole cluster has begun to stop, and this worker's turn comes after the balancers. */
+  expect(): void {
+    this.#expectedSinceMs ??= performance.now();
   }
 
   /** Stops without a supervisor. The whole cluster is assumed to be stopping, so the store is flushed. */
@@ -113,6 +105,7 @@ export class GracefulStop {
   ): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;
+    const beganMs = this.#expectedSinceMs ?? performance.now();
     const endsAt = performance.now() + graceMs;
     const lull = flushes && this.#handler !== null ? await serveUntilLull(this.#handler, endsAt, isEventStream) : null;
     this.#handler?.admission.stop();
@@ -126,7 +119,7 @@ export class GracefulStop {
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
     await this.#untilDisconnected(Math.min(endsAt, performance.now() + disconnectMs));
     await last?.();
-    this.#signalApp(ownEndMs);
+    this.signals.endApp(ownEndMs, beganMs);
   }
 
   /**
@@ -140,30 +133,6 @@ export class GracefulStop {
       if (!this.#handler?.isConnected || performance.now() >= untilMs) return;
       await after(recheckMs);
     }
-  }
-
-  /**
-   * Apps from pm2 listen for SIGINT alone. Libraries such as signal-exit listen for both signals, so the app is taken to mean SIGINT if that
-   * has more listeners.
-   */
-  #signalApp(ownEndMs: number): void {
-    this.#hasSignalled = true;
-    for (const signal of signals) process.removeListener(signal, this.#own);
-    const countOwn = (signal: StopSignal): number =>
-      process.listeners(signal).filter((one) => !this.#preloaded.has(one)).length;
-    const isInterrupt = countOwn('SIGINT') > countOwn('SIGTERM') || process.listenerCount('SIGTERM') === 0;
-    const signal: StopSignal = isInterrupt ? 'SIGINT' : 'SIGTERM';
-    if (process.listenerCount(signal) === 0) process.exit(0);
-    const hasCleanup = countOwn(signal) > 0;
-    // Unreferenced, so that an app which closes everything ends as it does under Node alone.
-    setTimeout(() => {
-      if (hasCleanup)
-        process.stdout.write(
-          `limpet: the app still ran ${ownEndMs / 1_000} s after ${signal}, and was ended (--kill-timeout)\n`,
-        );
-      process.exit(0);
-    }, ownEndMs).unref();
-    process.emit(signal, signal);
   }
 }
 

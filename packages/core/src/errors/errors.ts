@@ -428,6 +428,12 @@ export const errorTable = {
     status: null,
     text: 'no supervisor has answered on {path} within {ms} ms: the worker ends',
   },
+  LIMPET_GATE_BYPASSED: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'under Node {version}, a response would leave before its session is stored, so Limpet does not run the app: use an earlier Node or a later Limpet, or remove a preload that changes how node:http writes',
+  },
   LIMPET_APP_TLS: {
     fault: 'app',
     retryable: false,

@@ -177,7 +177,7 @@ export type FromSupervisor =
   | { readonly kind: 'probe'; readonly node?: NodeId; readonly cookie?: string; readonly sequence: number }
   /** To a worker, before a full stop: write last uses to the session log and pending changes to the repository; answered by `flushed`. */
   | { readonly kind: 'flush' }
-  /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames. */
+  /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames, and hold back signals. */
   | { readonly kind: 'close-websockets' }
   /**
    * To a worker that another is about to replace: let the running requests end within `graceMs`, hold new ones back, and close sockets and

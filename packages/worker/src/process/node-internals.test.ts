@@ -11,7 +11,7 @@ describe("the check of Node's private fields", () => {
   test('names a missing field and the promise that depends on it', () => {
     const response = { _header: null, _hasBody: true };
     expect(findMissingInternals({ socket: new Socket(), response, module: Module.prototype })).toEqual([
-      expect.stringContaining('lacks response._contentLength, so a response may leave before its session is stored'),
+      expect.stringContaining('lacks response._contentLength, so a client may wait for the rest of a response'),
     ]);
   });
 });

@@ -5,10 +5,12 @@ import { Socket } from 'node:net';
 /** One object of each kind whose private fields the worker uses. */
 export type NodeSamples = Readonly<Record<'socket' | 'response' | 'module', object>>;
 
+const shortResponse = 'a client may wait for the rest of a response that is shorter than its Content-Length';
+
 /** The private fields without which a promise would fail in silence. PATCHES.md lists all patches. */
 const needed: readonly (readonly [owner: keyof NodeSamples, fields: readonly string[], risk: string])[] = [
-  ['socket', ['_write', '_writev', '_bytesDispatched'], 'a response may leave before its session is stored'],
-  ['response', ['_header', '_hasBody', '_contentLength'], 'a response may leave before its session is stored'],
+  ['socket', ['_bytesDispatched'], shortResponse],
+  ['response', ['_header', '_hasBody', '_contentLength'], shortResponse],
   ['socket', ['_events'], "a request's listeners may stay on the connection for the next client"],
   ['module', ['_compile'], 'the sessions of express-session and @fastify/session may end with their process'],
 ];

@@ -1,0 +1,119 @@
+import { constants } from 'node:os';
+
+/** The time in which a signal that the app has sent to itself reaches its listeners. */
+const ownSignalMs = 1_000;
+/** An app that is not being stopped this long after a signal has not taken it as its end. */
+const cleanupMs = 10_000;
+
+const signals = ['SIGTERM', 'SIGINT'] as const;
+type StopSignal = (typeof signals)[number];
+
+const isStopSignal = (event: unknown): event is StopSignal => event === 'SIGTERM' || event === 'SIGINT';
+
+/** Keeps a signal from ending the process. */
+const ignore = (): void => {};
+
+/** Stands between SIGTERM and SIGINT and the app's listeners, so that its cleanup runs once, and after its last request. */
+export class StopSignals {
+  /** The signal listeners of preloads, such as tracing agents. */
+  #preloaded: ReadonlySet<unknown> = new Set();
+  /** Signals that the app has sent to itself. */
+  readonly #own = new Set<StopSignal>();
+  /** Signals from outside that the app has not got yet. */
+  readonly #held = new Set<StopSignal>();
+  /** The last signal that a listener of the app has got. */
+  #last: { readonly signal: StopSignal; readonly atMs: number } | null = null;
+  #isPassing = false;
+  #hasEnded = false;
+
+  /** From now on a signal from outside only calls `onHeld`. The app gets it with `release` or `endApp`. */
+  hold(onHeld: () => void): void {
+    const emit = process.emit as (...args: unknown[]) => boolean;
+    const holds = (signal: StopSignal, number: unknown): boolean => {
+      // Only Node itself passes the signal's number.
+      if (typeof number === 'number' && !this.#isPassing && !this.#hasEnded && !this.#own.delete(signal)) {
+        this.#held.add(signal);
+        onHeld();
+        return true;
+      }
+      if (process.listeners(signal).some((one) => one !== ignore)) this.#last = { signal, atMs: performance.now() };
+      return false;
+    };
+    process.emit = function emitUnlessHeld(this: unknown, ...args: unknown[]): boolean {
+      return (isStopSignal(args[0]) && holds(args[0], args[2])) || emit.apply(this, args);
+    } as typeof process.emit;
+    this.#preloaded = new Set(signals.flatMap((signal) => process.listeners(signal)));
+    for (const signal of signals) {
+      // Node binds a signal to the `emit` of the moment at which it gets its first listener.
+      const earlier = process.rawListeners(signal) as NodeJS.SignalsListener[];
+      process.removeAllListeners(signal);
+      for (const listener of [...earlier, ignore]) process.on(signal, listener);
+    }
+  }
+
+  /** Gives the app the signals that were held. */
+  release(): void {
+    for (const signal of this.#held) {
+      this.#held.delete(signal);
+      this.#pass(signal);
+    }
+  }
+
+  /**
+   * Call before the app sends `signal` to itself. Limpet's listener would swallow it, and libraries such as signal-exit act only if theirs
+   * is the last listener. So Limpet does not listen until the signal has arrived.
+   */
+  standAside(signal: NodeJS.Signals): void {
+    if (!isStopSignal(signal)) return;
+    this.#own.add(signal);
+    const listens = process.listeners(signal).includes(ignore);
+    process.removeListener(signal, ignore);
+    setTimeout(() => {
+      if (listens && !this.#hasEnded) process.on(signal, ignore);
+    }, ownSignalMs).unref();
+  }
+
+  /**
+   * Has the app end, and exits with code 0 after `ownEndMs` at the latest. The app gets no further signal if it has had one since shortly
+   * before `stopBeganMs`, because its cleanup is under way.
+   */
+  endApp(ownEndMs: number, stopBeganMs: number): void {
+    this.#hasEnded = true;
+    for (const signal of signals) process.removeListener(signal, ignore);
+    const had = this.#last !== null && this.#last.atMs > stopBeganMs - cleanupMs ? this.#last.signal : null;
+    const signal = had ?? this.#choose();
+    if (had === null && process.listenerCount(signal) === 0) process.exit(0);
+    const hasCleanup = had !== null || this.#countOwn(signal) > 0;
+    // Unreferenced, so that an app which closes everything ends as it does under Node alone.
+    setTimeout(() => {
+      if (hasCleanup)
+        process.stdout.write(
+          `limpet: the app still ran ${ownEndMs / 1_000} s after ${signal}, and was ended (--kill-timeout)\n`,
+        );
+      process.exit(0);
+    }, ownEndMs).unref();
+    if (had === null) this.#pass(signal);
+  }
+
+  /**
+   * Apps from pm2 listen for SIGINT alone. Libraries such as signal-exit listen for both signals, so the app is taken to mean SIGINT if that
+   * has more listeners.
+   */
+  #choose(): StopSignal {
+    const isInterrupt = this.#countOwn('SIGINT') > this.#countOwn('SIGTERM') || process.listenerCount('SIGTERM') === 0;
+    return isInterrupt ? 'SIGINT' : 'SIGTERM';
+  }
+
+  #countOwn(signal: StopSignal): number {
+    return process.listeners(signal).filter((one) => !this.#preloaded.has(one)).length;
+  }
+
+  #pass(signal: StopSignal): void {
+    this.#isPassing = true;
+    try {
+      Reflect.apply(process.emit, process, [signal, signal, constants.signals[signal]]);
+    } finally {
+      this.#isPassing = false;
+    }
+  }
+}
