@@ -2,8 +2,9 @@
 # A Debian with a real systemd, for the tests of `limpet service`. It runs in namespaces of its own, with no network but its loopback.
 #
 #   test-host.sh probe         says why this machine cannot boot one, and then exits with 1
-#   test-host.sh image FILE    builds the tar file that hosts are made from, from this machine's Debian source
-#   test-host.sh create DIR FILE   unpacks it to DIR/root, with this machine's Node and npm
+#   test-host.sh image FILE [SUITE]   builds the tar file that hosts are made from, from this machine's Debian source.
+#                              It has this machine's Debian. With a SUITE, such as trixie, it has that one, and its Node and npm.
+#   test-host.sh create DIR FILE   unpacks it to DIR/root, and adds this machine's Node and npm if it has none
 #   test-host.sh boot DIR      runs the host until it is powered off or standard input ends; a reboot boots it again
 #   test-host.sh run DIR SCRIPT    runs a line for bash in it, as root
 set -euo pipefail
@@ -18,8 +19,10 @@ new_cgroup() {
   [ -e "$group/cgroup.procs" ] && mkdir "$group/limpet-host-$$" && echo "$group/limpet-host-$$"
 }
 
+own_suite() { (. /etc/os-release && echo "$VERSION_CODENAME"); }
+
 debian_source() {
-  apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' "Codename: $(. /etc/os-release && echo "$VERSION_CODENAME")" | sed -n 1p
+  apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' "Codename: $(own_suite)" | sed -n 1p
 }
 
 probe() {
@@ -32,7 +35,7 @@ probe() {
 }
 
 image() {
-  local file=$1
+  local file=$1 suite=${2-}
   root=$(mktemp -d)
   trap 'rm -rf --one-file-system "$root"' EXIT
   chmod 755 "$root"
@@ -40,16 +43,16 @@ image() {
   printf '%s\n' force-unsafe-io 'path-exclude=/usr/share/'{doc,locale}'/*' >"$root/etc/dpkg/dpkg.cfg.d/tests"
   # The mounts of these steps end with their namespace.
   local apart=(unshare --mount --uts --pid --fork --mount-proc)
-  "${apart[@]}" debootstrap --variant=minbase "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root" "$(debian_source)"
+  "${apart[@]}" debootstrap --variant=minbase "${suite:-$(own_suite)}" "$root" "$(debian_source)"
   cp /etc/hosts "$root/etc/hosts"
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
   # What the manual installs is only downloaded, so that its own commands install it.
   DEBIAN_FRONTEND=noninteractive "${apart[@]}" chroot "$root" sh -ec '
     mount -t proc -o ro proc /proc
-    apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo
+    apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo $1
     apt-get clean
     echo "APT::Install-Recommends false; Acquire::Retries 0;" >/etc/apt/apt.conf.d/tests
-    apt-get install -y --download-only caddy git nginx certbot prometheus'
+    apt-get install -y --download-only caddy git nginx certbot prometheus sqlite3' - "${suite:+nodejs npm}"
   rm "$root/usr/sbin/policy-rc.d"
   : >"$root/etc/resolv.conf"
   echo host >"$root/etc/hostname"
@@ -68,6 +71,7 @@ create() {
   local root=$1/root
   mkdir -p "$root/usr/lib/node_modules"
   tar -C "$root" --numeric-owner -xf "$2"
+  [ ! -e "$root/usr/bin/node" ] || return 0
   cp "$(node -p process.execPath)" "$root/usr/bin/node"
   cp -aL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$root/usr/lib/node_modules/npm"
   for name in npm npx; do ln -s "../lib/node_modules/npm/bin/$name-cli.js" "$root/usr/bin/$name"; done
@@ -119,5 +123,5 @@ run() {
 
 case ${1-} in
 probe | image | create | boot | init | run) "$@" ;;
-*) sed -n '2,8s/^# \?//p' "$self" && exit 2 ;;
+*) sed -n '2,9s/^# \?//p' "$self" && exit 2 ;;
 esac

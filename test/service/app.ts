@@ -22,7 +22,7 @@ export function appAt(host: TestHost, folder: string, port: number) {
     get: (path: string): Promise<string> => curl(path),
     put: (path: string): Promise<string> => curl(path, `-X PUT -d 'bytes of ${path}'`),
     /** Commits what `change` does to a clone of the app, and pushes it as the service's user, as sshd would. */
-    push(change: string, branch = 'main', flags = ''): Promise<string> {
+    push(change: string, branch = 'main', flags = '', over = '0s'): Promise<string> {
       const work = `/srv/${name}-work`;
       const git = `git -c user.name=test -c user.email=test@localhost`;
       return host.run(
@@ -30,7 +30,7 @@ export function appAt(host: TestHost, folder: string, port: number) {
           `[ -e ${work} ] || { git init -qb main ${work} && cp app.mjs package*.json limpet.tgz .gitignore ${work} && cp -a /srv/npm ~${name}/.npm; }`,
           `cd ${work}\n${change}\nchown -R ${name}: . ~${name}/.npm`,
           `runuser -u ${name} -- sh -c 'git add -A && ${git} commit -q --allow-empty -m change'`,
-          `runuser -u ${name} -- env OVER=0s git push ${flags} /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1`,
+          `runuser -u ${name} -- env OVER=${over} git push ${flags} /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1`,
         ]
           .map((line, at) => (at === 0 ? inFolder(line) : line))
           .join('\n'),

@@ -13,7 +13,7 @@ import { waitUntil } from '../support/wait-until.ts';
 const script = join(repositoryRoot, 'scripts/checks/test-host.sh');
 const cache = join(repositoryRoot, 'node_modules/.cache');
 /** The tarballs of earlier releases in `/srv`, with their commits. `former` is the last without `limpet service`. */
-const earlierReleases = { former: '6861805b', '0.2.0': '41f231de', '0.3.0': '8793bb1c' };
+const earlierReleases = { former: '6861805b', '0.2.0': '41f231de', '0.3.0': '8793bb1c', '0.4.0': 'bbbc6b5e' };
 /** What shop.mjs needs besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
 const shopPackages = { dotenv: '^17.0.0', libsql: '^0.5.0' };
 /** For a download of Debian, or a build of the former release. */
@@ -49,15 +49,21 @@ const buildFormer = (file: string, folder: string, commit: string): Promise<stri
     file,
   );
 
+/** Debian 13. Its host has Debian's own Node, which cannot change its user. */
+export const debian13 = 'trixie';
+
 /** A booted Debian without a network. `/srv/shop` has the README's app and this Limpet's tarball, `/srv/former.tgz` is the former release. */
 export class TestHost {
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-host-'));
   #powerOff: () => Promise<unknown> = async () => {};
 
-  async boot(): Promise<void> {
+  /** Without a `suite`, the host has this machine's Debian and Node. */
+  async boot(suite = process.env.LIMPET_HOST_SUITE ?? ''): Promise<void> {
     const folder = this.#folder;
     const digest = createHash('sha256').update(readFileSync(script)).digest('hex').slice(0, 12);
-    const image = await cached(`test-host-${digest}.tar`, (file) => prepare('"$1" image "$2"', folder, script, file));
+    const image = await cached(`test-host-${suite}${digest}.tar`, (file) =>
+      prepare('"$1" image "$2" "$3"', folder, script, file, suite),
+    );
     await prepare('"$1" create . "$2"', folder, script, image);
     for (const [name, commit] of Object.entries(earlierReleases))
       cpSync(
@@ -73,7 +79,9 @@ export class TestHost {
     for (const [name, tarball] of Object.entries({ own: `/srv/shop/${tarballName}`, old: '/srv/former.tgz' }))
       await prepare(fill, folder, name, this.pathOf('/srv/npm'), this.pathOf(tarball), shopManifest);
     const registry = await prepare('npm config get registry', folder);
-    this.write('/usr/etc/npmrc', `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
+    // Debian's npm reads the second file.
+    for (const file of ['/usr/etc/npmrc', '/etc/npmrc'])
+      this.write(file, `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
 
     const child = spawn(script, ['boot', folder], { stdio: ['pipe', 'ignore', 'inherit'] });
     const ended = once(child, 'exit');
@@ -98,6 +106,11 @@ export class TestHost {
   write(path: string, text: string): void {
     mkdirSync(dirname(this.pathOf(path)), { recursive: true });
     writeFileSync(this.pathOf(path), text);
+  }
+
+  /** Copies the Node that runs the tests. */
+  addOwnNode(path: string): void {
+    cpSync(process.execPath, this.pathOf(path));
   }
 
   /** Writes an app with a private `.env`, an empty `uploads/` and, from its first use on, `shop.db`. */

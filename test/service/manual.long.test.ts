@@ -40,7 +40,9 @@ const trustCertificate = (host: TestHost, file: string): Promise<string> =>
 const visit = (host: TestHost): Promise<string> => host.run(`curl -fsS -m 60 -b ~/cookies -c ~/cookies ${site}`);
 
 test('the tests take every command that is listed for them, and six lead to TLS', () => {
-  const listed = Object.keys(ranElsewhere).filter((command) => ranElsewhere[command]?.startsWith('test/service/'));
+  const listed = Object.keys(ranElsewhere).filter((command) =>
+    ranElsewhere[command]?.startsWith('test/service/manual'),
+  );
   expect(listed.filter((command) => !taken.has(command))).toEqual([]);
   expect(`${startService}\n${startCaddy}`.split('\n').flatMap(splitCommands)).toHaveLength(6);
 });
@@ -125,6 +127,16 @@ describe('a new machine', () => {
     });
     await expectOwnFiles('rolled-back');
     expect(await visit(host)).toBe('visit 6');
+  });
+
+  test('deploys with the command that a refused push has printed', async () => {
+    await host.run(
+      'runuser -u shop -- touch /var/lib/shop/current/index.json\necho 1 >/var/lib/shop/current/index.json',
+    );
+    await inWork('git commit -q --allow-empty -m again');
+    const [, command = '', address] = /or run: (git push .* shop@\[?(.*?)]?:\/.*?)\s*$/m.exec(await push()) ?? [];
+    await host.run(`ssh-keyscan ${address} >>~/.ssh/known_hosts`);
+    expect(await inWork(`${command} 2>&1`)).toContain('Later pushes leave index.json too');
   });
 
   test('keeps a push while it is stopped or cannot start, and serves it afterwards', async () => {

@@ -118,6 +118,47 @@ describe('an app that makes its database after the install', () => {
   });
 });
 
+describe('an app that reads its file at the start, and saves it by rename when it ends', () => {
+  const app = appAt(host, '/srv/notes', 8120);
+  const notes = `import fs from 'node:fs';
+import { createServer } from 'node:http';
+let text = fs.existsSync('db.json') ? fs.readFileSync('db.json', 'utf8') : '';
+const server = createServer((req, res) => res.end((text += req.url.slice(1)))).listen(process.env.PORT);
+process.on('SIGTERM', () => {
+  fs.writeFileSync('.db.json.tmp', text);
+  fs.renameSync('.db.json.tmp', 'db.json');
+  server.close();
+});`;
+  const push = (): Promise<string> => app.push('true', 'main', '', '1s');
+
+  test('loses no edit in pushes and a rollback after the printed command', async () => {
+    await app.create();
+    host.write('/srv/notes/app.mjs', notes);
+    await app.run(`${app.install} --git`);
+    await app.get('/a');
+    await host.run('systemctl restart notes');
+    await shareAsTold(await push());
+    for (const edit of ['b', 'c']) {
+      await app.get(`/${edit}`);
+      expect(await push()).not.toMatch(/db\.json|Nothing was deployed/);
+    }
+    expect(await app.get('/d')).toBe('abcd');
+    await host.run(
+      'cd /var/lib/notes\nrunuser -u notes -- ln -sfn "$(readlink previous)" current\nsystemctl restart notes',
+    );
+    expect(await app.get('/')).toBe('abcd');
+  });
+
+  test('keeps a database among its packages after the printed command', async () => {
+    const file = '/var/lib/notes/current/node_modules/express/orders.db';
+    await host.run(`echo rows | runuser -u notes -- tee ${file}`);
+    await shareAsTold(await push());
+    expect(await push()).not.toContain('Nothing was deployed');
+    expect([await host.run(`cat ${file}`), await app.get('/')]).toEqual(['rows', 'abcd']);
+    await app.run('test ! -L node_modules/express/orders.db\nlimpet service uninstall');
+  });
+});
+
 describe('a folder of migrations that 0.3.0 has taken for data', () => {
   const app = appAt(host, '/srv/ledger', 8110);
   const read = (path: string): Promise<string> => host.run(`cd /var/lib/ledger/current\ncat ${path}`);

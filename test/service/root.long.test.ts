@@ -151,6 +151,7 @@ describe('a service whose user has left markers and links', () => {
 describe.each([
   ['0.2.0', 'second', 8110],
   ['0.3.0', 'third', 8120],
+  ['0.4.0', 'fourth', 8140],
 ])('a service with --git that %s has installed', (version, name, port) => {
   const app = appAt(host, `/srv/${name}`, port);
 

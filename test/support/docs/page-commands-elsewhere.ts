@@ -30,6 +30,18 @@ const serverSteps = [
   'npx limpet service install app.mjs',
 ];
 
+/** The backup and the restore of docs/production.md. */
+const backupSteps = [
+  'apt-get install -y sqlite3',
+  'runuser -u shop -- install -m 600 /dev/null /var/lib/shop/shop.db.copy',
+  `runuser -u shop -- sqlite3 -cmd '.timeout 60000' /var/lib/shop/shared/shop.db "VACUUM INTO '/var/lib/shop/shop.db.copy'"`,
+  "tar -czf ~/shop.tar.gz --exclude='/var/lib/shop/shared/shop.db*' /srv/shop /var/lib/shop /etc/limpet/shop.service.json || test $? = 1",
+  'useradd --system -d /var/lib/shop -s /usr/sbin/nologin shop',
+  'tar -xzf ~/shop.tar.gz -C /',
+  'runuser -u shop -- mv /var/lib/shop/shop.db.copy /var/lib/shop/shared/shop.db',
+  'cd /srv/shop && npx limpet service install',
+];
+
 /** The README's quick start, the tutorial, and the load tests. */
 const firstSteps = [
   'npm ci && npm start',
@@ -46,6 +58,7 @@ const firstSteps = [
 /** Commands that `test/package/page-commands.long.test.ts` skips, each with the file that runs it. */
 export const ranElsewhere: { readonly [command: string]: string } = {
   ...Object.fromEntries(serverSteps.map((command) => [command, 'test/service/manual.long.test.ts'])),
+  ...Object.fromEntries(backupSteps.map((command) => [command, 'test/service/backup.long.test.ts'])),
   'npm ci': '.ci/run',
   'npm test': parts,
   'npm run test:all': '.ci/run',

@@ -1,11 +1,15 @@
-import { dirname, normalize } from 'node:path';
+import { isIPv6 } from 'node:net';
+import { userInfo } from 'node:os';
+import { dirname } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { refuseProblems } from '@limpet/config';
 import { type Command, type Invocation, usageError } from '../command-line/command.ts';
 import { deployPush } from '../push/deploy-push.ts';
 import { lockPushes } from '../push/push-lock.ts';
+import { commitOf } from '../push/release-record.ts';
 import { GitRepository } from '../push/repository.ts';
 import { PushSite } from '../push/site.ts';
+import { realOf } from '../service/changes.ts';
 
 const branch = 'refs/heads/main';
 
@@ -14,7 +18,7 @@ export const receive: Command = {
   usage: "receive <file> [-- the app's arguments]",
   summary: 'builds and deploys a git push; the post-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file. If the new release would lack or reset data that the app has written, it changes nothing, and says how to keep the data. The variable OVER sets the --over of the deploy.',
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
   words: [1, 1],
   wordName: "the app's file in a release",
   options: [],
@@ -40,15 +44,19 @@ export const receive: Command = {
     const unlock = await lockPushes(() => screen.out('Another push is being deployed. This one waits for it.'));
     // A signal also ends the build or the deploy for which this process waits. Then it has to clean up.
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
+    const site = new PushSite(dirname(folder));
+    let isDeployed = false;
     try {
       if (repository.run('rev-parse', branch) !== commit) {
         screen.out('Nothing was deployed: a later push has replaced this one.');
         return 1;
       }
-      const outcome = await deployPush({
-        site: new PushSite(dirname(folder)),
+      isDeployed = await deployPush({
+        site,
         repository,
         commit,
+        pushWords: [addressOf(folder, environment), `${commit.slice(0, 12)}:${branch}`],
+        app: words[0] ?? '',
         deployWords: [
           ...(environment.OVER ? ['--over', environment.OVER] : []),
           ...words,
@@ -57,20 +65,35 @@ export const receive: Command = {
         left: readLeft(environment),
         say: screen.out,
       });
-      if (outcome === 'refused') {
-        // Otherwise git would call the same push up to date, and reject its options.
-        repository.run('update-ref', ...(/[^0]/.test(before) ? [branch, before] : ['-d', branch]), commit);
-        repository.run('config', 'receive.advertisePushOptions', 'true');
-      }
-      return outcome === 'deployed' ? 0 : 1;
+      return isDeployed ? 0 : 1;
     } finally {
+      if (!isDeployed) allowSamePush(repository, site, before, commit);
       unlock();
     }
   },
 };
 
+/** Moves the branch back, unless a later push has moved it on. Otherwise git would call the same push up to date. */
+function allowSamePush(repository: GitRepository, site: PushSite, before: string, commit: string): void {
+  // The commit before may be that of a push which has failed while this one waited.
+  const current = commitOf(realOf(site.current) ?? '');
+  const deployed =
+    current === undefined ? null : repository.run('rev-parse', '--verify', '--quiet', `${current}^{commit}`);
+  const target = deployed === null || deployed === commit ? before : deployed;
+  repository.run('update-ref', ...(/[^0]/.test(target) ? [branch, target] : ['-d', branch]), commit);
+  repository.run('config', 'receive.advertisePushOptions', 'true');
+}
+
+/** The repository as the push has reached it. A hook does not learn the name of the remote, and a guess might be another server's. */
+function addressOf(folder: string, { SSH_CONNECTION: connection }: Invocation['environment']): string {
+  const [, , host, port] = connection?.split(' ') ?? [];
+  if (host === undefined) return folder;
+  const login = `${userInfo().username}@${isIPv6(host) ? `[${host}]` : host}`;
+  return port === '22' ? `${login}:${folder}` : `ssh://${login}:${port}${folder}`;
+}
+
 /** The paths of `git push -o leave=<path>`. */
 const readLeft = (environment: Invocation['environment']): readonly string[] =>
   Object.entries(environment)
     .filter(([name, value]) => /^GIT_PUSH_OPTION_\d+$/.test(name) && /^leave=./.test(value ?? ''))
-    .map(([, value = '']) => normalize(value.slice('leave='.length)).replace(/\/$/, ''));
+    .map(([, value = '']) => value.slice('leave='.length));

@@ -1,12 +1,13 @@
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
 import { type Command, flag, type Invocation, usageError } from '../command-line/command.ts';
+import { formatCommand } from '../command-line/shell-line.ts';
 import { findKeysFile } from '../service/account.ts';
 import { installService, uninstallService } from '../service/install.ts';
 import { type InstalledService, readServices, repositoryOf, userOf } from '../service/installed-services.ts';
 import { launcherFile } from '../service/launcher.ts';
 import { type Account, assertSystemd, findAccount, isRoot, serviceError } from '../service/machine.ts';
 import { describeOwnFiles } from '../service/own-files.ts';
-import { findInstalled, planService } from '../service/plan-service.ts';
+import { findInstalled, listBackupPaths, planService } from '../service/plan-service.ts';
 import { filesOf, type ServicePlan } from '../service/service-files.ts';
 
 export const service: Command = {
@@ -59,6 +60,7 @@ async function install(call: Invocation): Promise<void> {
   const { account, file, node } = await installService(request, installed, screen.out);
   screen.out(`${plan.name} serves on ${plan.addresses[0]}, and starts at boot`);
   screen.raw(`  runs   ${file ?? 'its pools'} with ${node}, as the user ${account.name}`);
+  screen.raw(`  backup ${formatCommand(listBackupPaths(request))}`);
   for (const line of formatNextSteps(plan, settings, account)) screen.raw(line);
 }
 

@@ -1,75 +1,69 @@
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatCommand } from '../command-line/shell-line.ts';
 import { realOf, statOf } from '../service/changes.ts';
-import { findNamedPaths, formatInstall, listed } from '../service/own-files.ts';
+import { findNamedPaths } from '../service/own-files.ts';
 import { sharedListOf } from '../service/shared-files.ts';
-import { findData, withoutLeft } from './find-data.ts';
-import { isInUse, madeFileOf, pruneRelease, readRecord, recordMade } from './release-record.ts';
-import type { GitRepository } from './repository.ts';
+import { DataCheck, formatNames, type Push } from './data-check.ts';
+import { groupFiles } from './find-data.ts';
+import { Handover } from './handover.ts';
+import { forgetRelease, isInUse, isLinkToShared, listReleases, pruneRelease, recordMade } from './release-record.ts';
 import { SharedLinks } from './shared-links.ts';
-import type { PushSite } from './site.ts';
 
 const releasesKept = 10;
 const pollMs = 200;
 
-export interface Push {
-  readonly site: PushSite;
-  readonly repository: GitRepository;
-  readonly commit: string;
-  /** The arguments of `limpet deploy`. */
-  readonly deployWords: readonly string[];
-  /** The data that the new release may do without. */
-  readonly left: readonly string[];
-  say(line: string): void;
-}
-
-/** `refused`: nothing has changed, and the same commit can be pushed again. */
-export type PushOutcome = 'deployed' | 'refused' | 'failed';
-
-/** Builds a release from the commit, and deploys it unless that would lose data. */
-export async function deployPush(push: Push): Promise<PushOutcome> {
+/** Builds a release from the commit, and deploys it unless that would lose data. Returns whether it is now the current release. */
+export async function deployPush(push: Push): Promise<boolean> {
   const { site, repository, commit, say } = push;
   const previous = realOf(site.current);
   // They differ while a release waits for the next start, and after a rollback that has left the link.
-  const running = [...new Set([previous, previous && site.releaseOf(await site.askStatus())])].flatMap(
-    (one) => one ?? [],
-  );
+  const replaced = previous && (site.releaseOf(await site.askStatus()) ?? previous);
   const release = await makeReleaseFolder(push);
+  const [check, handover] = [new DataCheck(push, release, replaced), new Handover(release, replaced)];
   let links: SharedLinks | undefined;
-  let outcome: PushOutcome | null = 'failed';
+  let isReady = false;
   try {
     repository.extract(commit, release);
-    links = new SharedLinks(release, repository, site.service === undefined ? null : findNamedPaths(site.service));
-    outcome = prepareRelease(push, release, links, running);
+    links = new SharedLinks(
+      release,
+      repository,
+      site.service === undefined ? null : findNamedPaths(site.service),
+      handover,
+    );
+    isReady = prepareRelease(push, release, links, check);
   } finally {
-    if (outcome !== null) {
+    if (!isReady) {
       links?.undo();
-      for (const path of [release, madeFileOf(release)]) rmSync(path, { recursive: true, force: true });
+      rmSync(release, { recursive: true, force: true });
+      forgetRelease(release);
     }
   }
-  if (outcome !== null) return outcome;
+  if (!isReady) return false;
   for (const path of links.unused)
     say(
       `The pushed ${path} is not used, because the releases share ${join(site.folder, 'shared', path)}. To use it, replace that file, or delete its line in ${sharedListOf(site.folder)}.`,
     );
 
   const verdict = await switchTo(push, release);
-  if (verdict !== 'serves' && previous !== null) {
+  if (verdict === 'rejected' || verdict === 'unknown') {
+    if (previous === null) return false;
     site.point('current', previous);
     links.undo();
     say(`Nothing was deployed: current points to ${basename(previous)} again.`);
+    const hasData = check.reportWithdrawn(replaced ?? previous);
     // Without an answer, a cluster may be starting from the release just now.
-    if (verdict === 'rejected' && !isInUse(release)) prune(push, release);
-    else reportLeft(push, release, previous);
+    if (verdict === 'rejected' && !hasData && !isInUse(release)) prune(push, release);
+    return false;
   }
-  if (verdict !== 'serves') return 'failed';
+  // A cluster that could not take the release goes on writing in the old one.
+  const isOldServing = verdict === 'installed' && listReleases(site.folder).some(isInUse);
+  if (!isOldServing) handover.complete();
   links.commit();
   if (previous !== null) site.point('previous', previous);
-  for (const old of running) reportLeft(push, old, release);
-  pruneOld(push);
-  return 'deployed';
+  const withData = check.reportDeployed();
+  if (!isOldServing) pruneOld(push, withData);
+  return true;
 }
 
 async function makeReleaseFolder({ site, repository, commit }: Push): Promise<string> {
@@ -84,17 +78,28 @@ async function makeReleaseFolder({ site, repository, commit }: Push): Promise<st
   }
 }
 
-/** Returns null if the release is built, can start, and lacks no data of the `running` ones. */
-function prepareRelease(
-  push: Push,
-  release: string,
-  links: SharedLinks,
-  running: readonly string[],
-): PushOutcome | null {
+/** A push does not bring the content of submodules and of Git LFS. */
+function reportMissing({ repository, commit, say }: Push, release: string): void {
+  const { submodules, largeFiles } = repository.listReferences(commit);
+  const [empty = [], pointers = []] = [submodules, largeFiles].map((paths) =>
+    paths.filter((path) => !isLinkToShared(release, path)),
+  );
+  const remedy = 'Unless the build fetches them, commit them as ordinary files.';
+  if (empty.length > 0)
+    say(
+      `warning: these submodules are empty, because a push does not bring their files: ${formatNames(empty)}. ${remedy}`,
+    );
+  if (pointers.length > 0)
+    say(`warning: a push brings only the pointers of Git LFS for these files: ${formatNames(pointers)}. ${remedy}`);
+}
+
+/** Returns whether the release is built, can start, and lacks no data. */
+function prepareRelease(push: Push, release: string, links: SharedLinks, check: DataCheck): boolean {
   const { site, say } = push;
   links.link();
-  // A build may migrate a shared database, so the check comes first. Without a record, only a build shows what builds make.
-  if (refusesLoss(push, running.filter(readRecord), release)) return 'refused';
+  // A build may migrate a shared database, so the check comes first.
+  if (check.refuses('before the build')) return false;
+  reportMissing(push, release);
   const steps = [
     ['npm', 'ci', '--include=dev'],
     ['npm', 'run', 'build', '--if-present'],
@@ -103,53 +108,36 @@ function prepareRelease(
     const { status, error } = site.run(release, step);
     if (status === 0) continue;
     say(`Nothing was deployed: the build has failed${error === undefined ? '' : ` (${error.message})`}.`);
-    return 'failed';
+    return false;
   }
   links.link();
   recordMade(release);
   if (statOf(join(release, 'node_modules/.bin/limpet')) === undefined) {
     say('Nothing was deployed: the release has no Limpet. Add it to the dependencies in package.json.');
-    return 'failed';
+    return false;
   }
   if (!site.canStart(release)) {
     say(
       'Nothing was deployed: Limpet could not start in this release. Push what it lacks, or name that with limpet service install --shared <path>.',
     );
-    return 'failed';
+    return false;
   }
   // The app has gone on writing during the build.
-  return refusesLoss(push, running, release) ? 'refused' : null;
-}
-
-const adviseSharing = ({ site: { service, folder } }: Push, paths: readonly string[]): string =>
-  service === undefined
-    ? `stop the app, move that to ${join(folder, 'shared')}, leave a link in its place, and add its path to ${sharedListOf(folder)}`
-    : `run on the server, as root: ${formatInstall(service.name, '--shared', paths)}`;
-
-function refusesLoss(push: Push, running: readonly string[], release: string): boolean {
-  const { repository, commit, left, say } = push;
-  for (const old of running) {
-    const data = withoutLeft(findData(old, release, commit, repository).data, left);
-    if (data.length === 0) continue;
-    const options = [...left, ...data].flatMap((path) => ['-o', `leave=${path}`]);
-    say(`Nothing was deployed: the new release would lack or reset this data of ${old}:`);
-    for (const path of data) say(`  ${path}`);
-    say(`To keep it, ${adviseSharing(push, data)}`);
-    say(`Then push again. To go on without it, push again with: ${formatCommand(['git', 'push', ...options])}`);
-    return true;
-  }
-  return false;
+  return !check.refuses('after the build');
 }
 
 /** Points the link to the release, and deploys that. The verdict is what the cluster serves afterwards, because it may be restarted. */
-async function switchTo({ site, deployWords, say }: Push, release: string): Promise<'serves' | 'rejected' | 'unknown'> {
+async function switchTo(
+  { site, deployWords, say }: Push,
+  release: string,
+): Promise<'serves' | 'installed' | 'rejected' | 'unknown'> {
   const before = await site.askStatus(release);
   site.point('current', release);
   if (before === null) {
     say(
       'No cluster can take this release now. It is installed, and is served from the next start on: restart the service.',
     );
-    return 'serves';
+    return 'installed';
   }
   if (site.limpet(site.current, ['deploy', ...deployWords]).status === 0) return 'serves';
   for (;;) {
@@ -164,32 +152,17 @@ async function switchTo({ site, deployWords, say }: Push, release: string): Prom
   }
 }
 
-/** Names what stays behind in `old`. The app may have written data there since the check. */
-function reportLeft(push: Push, old: string, serving: string): void {
-  const { repository, commit, left, say } = push;
-  const { data, derived, unpushed } = findData(old, serving, commit, repository);
-  const late = withoutLeft(data, left);
-  if (late.length > 0)
-    say(
-      `warning: during the deploy, the app has written ${listed(late)} in ${old}. To keep that, ${adviseSharing(push, late)}`,
-    );
-  const others = [...data.filter((path) => !late.includes(path)), ...unpushed, ...derived];
-  if (others.length > 0) say(`These files stay in ${old}, and are not carried over: ${listed(others)}`);
-}
-
 function prune({ say }: Push, release: string): void {
   const left = pruneRelease(release);
   if (left !== null)
     say(
-      `The release ${basename(release)} is pruned. No push or build has made these files, so they stay in ${left.folder}: ${listed(left.files)}`,
+      `The release ${basename(release)} is pruned. No push or build has made these files, so they stay in ${left.folder}: ${formatNames(groupFiles(left.folder, left.files, []).names)}`,
     );
 }
 
-function pruneOld(push: Push): void {
+function pruneOld(push: Push, withData: readonly string[]): void {
   const { folder } = push.site;
-  const linked = ['current', 'previous'].map((name) => realOf(join(folder, name)));
-  const entries = readdirSync(join(folder, 'releases'), { withFileTypes: true }).filter((one) => one.isDirectory());
-  const releases = entries.map(({ name }) => join(folder, 'releases', name));
-  for (const old of releases.sort().slice(0, -releasesKept))
-    if (!linked.includes(old) && !isInUse(old)) prune(push, old);
+  const kept = [...withData, ...['current', 'previous'].map((name) => realOf(join(folder, name)))];
+  for (const old of listReleases(folder).slice(0, -releasesKept))
+    if (!kept.includes(old) && !isInUse(old)) prune(push, old);
 }

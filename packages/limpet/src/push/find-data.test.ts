@@ -2,9 +2,11 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
+import { isInside } from '../service/app-files.ts';
 import { findData } from './find-data.ts';
-import { firstRelease, madeFileOf, recordMade } from './release-record.ts';
+import { besideRelease, firstRelease, recordMade } from './release-record.ts';
 import { GitRepository } from './repository.ts';
 
 const site = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-push-')));
@@ -38,14 +40,16 @@ const commit = repository.run('rev-parse', 'HEAD') ?? '';
 /** `made` is what the release had when it was ready, and `written` what the app has written since. */
 function compare(written: Files, { made = code, name = `20200101-000000-${commit}`, hasRecord = true } = {}) {
   const old = join(site, 'releases', name);
-  for (const path of [old, madeFileOf(old)]) rmSync(path, { recursive: true, force: true });
+  for (const path of [old, besideRelease('made', old)]) rmSync(path, { recursive: true, force: true });
   write(old, { ...made, 'node_modules/a/package.json': '' }, 1_000);
   if (hasRecord) {
     recordMade(old);
-    utimesSync(madeFileOf(old), 2_000, 2_000);
+    utimesSync(besideRelease('made', old), 2_000, 2_000);
   }
   write(old, written);
-  return findData(old, fresh, commit, repository);
+  const next = { folder: fresh, pushed: new Set(Object.keys(code)), replaced: old };
+  const { data, others } = findData(old, next, repository, () => false);
+  return { data: data.places, others: others.names };
 }
 
 const filled = (paths: string): Files => Object.fromEntries(paths.split(' ').map((path) => [path, 'written']));
@@ -65,6 +69,18 @@ describe.each([true, false])('the search for data, with a record: %s', (hasRecor
     ['tmp/store/a', 'tmp'],
     ['level/000003.log', 'level'],
     ['notes', 'notes'],
+    ['.cache/orders.db', '.cache'],
+    ['app-cache/db.json', 'app-cache'],
+    ['logs/audit.sqlite3', 'logs'],
+    ['cache/store/CURRENT', 'cache'],
+    ['.next/uploads/a', '.next/uploads'],
+    ['.next/orders.db', '.next/orders.db'],
+    ['cache/user-uploads/a', 'cache'],
+    ['tmp/scan.pdf', 'tmp'],
+    ['dist/photo.JPG', 'dist/photo.JPG'],
+    ['node_modules/a/orders.db', 'node_modules/a/orders.db'],
+    ['node_modules/.data/uploads/a', 'node_modules/.data'],
+    ['wiki/.git/HEAD', 'wiki'],
   ])('takes %s for data, and names %s', (paths, named) => {
     expect(compare(filled(paths), { hasRecord }).data).toEqual([named]);
   });
@@ -73,41 +89,56 @@ describe.each([true, false])('the search for data, with a record: %s', (hasRecor
     expect(compare({ 'dist/store': sqlite }, { hasRecord }).data).toEqual(['dist/store']);
   });
 
-  test('lets logs, caches and build output go', () => {
-    const written = filled(
-      'error.log app.log.1 logs/a .cache/a.db .next/server/a.html dist/a.js tmp/a app.pid node_modules/a/b',
-    );
-    expect(compare(written, { hasRecord })).toEqual({
-      data: [],
-      derived: ['.cache', '.next', 'app.log.1', 'app.pid', 'dist/a.js', 'error.log', 'logs', 'tmp'],
-      unpushed: [],
-    });
+  test('knows an upload without an ending by its content', () => {
+    expect(compare({ 'tmp/5d41402a': '%PDF-1.7' }, { hasRecord }).data).toEqual(['tmp']);
   });
 
-  test('finds nothing in an empty file, or in a tracked one that was written with the same content', () => {
-    expect(compare({ 'orders.db': '', 'app.js': 'code' }, { hasRecord })).toEqual({
-      data: [],
-      derived: [],
-      unpushed: [],
-    });
+  test('only names logs, caches, build output and empty files, wherever they are', () => {
+    const paths =
+      '.cache/a .git/index .next/cache/images/a.webp .next/server/a.html app.log.1 app.pid dist/a.js error.log logs/a node_modules/a/b tmp/a';
+    const others = [...paths.split(' '), 'orders.db'].sort();
+    expect(compare({ ...filled(paths), 'orders.db': '' }, { hasRecord })).toEqual({ data: [], others });
+  });
+
+  test('names the folder of many files', () => {
+    const paths = Array.from({ length: 9 }, (_, at) => `logs/${at}`).join(' ');
+    expect(compare(filled(paths), { hasRecord }).others).toEqual(['logs (9 files)']);
+  });
+
+  test('finds nothing in a tracked file that was written with the same content', () => {
+    expect(compare({ 'app.js': 'code' }, { hasRecord })).toEqual({ data: [], others: [] });
   });
 
   test("tells the data of the app's folder from its old code at the first push", () => {
-    const made = { ...code, ...filled('app.js old.js db/1.sql storage/a.pdf data/db.json') };
+    const made = { ...code, ...filled('app.js old.js db/1.sql storage/a.pdf data/db.json logs/a .cache/a.db') };
     expect(compare({}, { made, name: firstRelease, hasRecord })).toEqual({
-      data: ['data/db.json', 'storage'],
-      derived: [],
-      unpushed: ['old.js'],
+      data: ['.cache', 'data/db.json', 'storage'],
+      others: ['logs/a', 'old.js'],
     });
+  });
+
+  test('passes over no written file in silence, whatever its path', () => {
+    const folders = 'cache .next node_modules dist tmp logs uploads data .git public coverage x'.split(' ');
+    const names = ['a', 'a.db', 'a.log', 'a.js', '.keep', 'README.md', 'a.png', 'a.json', 'a\nb'];
+    const paths = fc.tuple(fc.array(fc.constantFrom(...folders), { maxLength: 3 }), fc.constantFrom(...names));
+    const property = fc.property(paths, fc.constantFrom('', 'written'), ([above, name], text) => {
+      const path = join(...above, name);
+      fc.pre(path !== 'node_modules/a');
+      const { data, others } = compare({ [path]: text }, { hasRecord });
+      const isPrecious = text !== '' && above[0] !== '.git' && (name === 'a.db' || above.includes('uploads'));
+      expect(isPrecious ? data : [...data, ...others]).toEqual([expect.toSatisfy((one) => isInside(path, one))]);
+    });
+    fc.assert(property, { seed: Number(process.env.LIMPET_FUZZ_SEED ?? 1), numRuns: 100 });
   });
 });
 
 test('lets a file go that the build has made and the app has changed, unless it is a store', () => {
   const built = 'public/sitemap.xml seed.db state.json';
   const made = { ...code, ...Object.fromEntries(built.split(' ').map((path) => [path, 'built'])) };
-  expect(compare(filled(built), { made })).toEqual({
-    data: ['seed.db', 'state.json'],
-    derived: ['public/sitemap.xml'],
-    unpushed: [],
-  });
+  expect(compare(filled(built), { made })).toEqual({ data: ['seed.db', 'state.json'], others: ['public/sitemap.xml'] });
+});
+
+test("advises no folder that has a build's files", () => {
+  const made = { ...code, 'generated/client.js': 'built' };
+  expect(compare(filled('generated/orders.db'), { made }).data).toEqual(['generated/orders.db']);
 });

@@ -28,6 +28,16 @@ export class GitRepository {
     return this.#list('ls-tree', '-rz', '--name-only', commit);
   }
 
+  /** The paths at which the commit has only a reference to what another server keeps. */
+  listReferences(commit: string): { readonly submodules: readonly string[]; readonly largeFiles: readonly string[] } {
+    const entries = this.#list('ls-tree', '-rz', commit).filter((entry) => entry.startsWith('160000 '));
+    const pointers = this.#list('grep', '-lzI', '^version https://git-lfs.github.com/spec/v1$', commit);
+    return {
+      submodules: entries.map((entry) => entry.slice(entry.indexOf('\t') + 1)),
+      largeFiles: pointers.map((name) => name.slice(commit.length + 1)),
+    };
+  }
+
   /** The files at or below `path` that any commit has had. */
   listFormerFiles(path: string): readonly string[] {
     return this.#list('log', '--all', '--format=', '--name-only', '--no-renames', '-z', '--', path);

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { hasLinkAbove, isInside, sqliteEndings } from '../service/app-files.ts';
 import { Changes, realOf, statOf } from '../service/changes.ts';
 import { holdsCode, isSameFile, readSharedList } from '../service/shared-files.ts';
+import type { Handover } from './handover.ts';
 import { isLinkToShared, listFiles } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 
@@ -16,6 +17,7 @@ export class SharedLinks {
   readonly #repository: GitRepository;
   /** Null: every line of `shared.txt` counts as named, because a person has written the list. */
   readonly #named: readonly string[] | null;
+  readonly #handover: Handover;
   readonly #tracked: readonly string[];
   /** What this push has added to `shared`. */
   readonly #added = new Changes();
@@ -27,13 +29,14 @@ export class SharedLinks {
   readonly unused = new Set<string>();
 
   /** The release must have only the files of its commit. */
-  constructor(release: string, repository: GitRepository, named: readonly string[] | null) {
+  constructor(release: string, repository: GitRepository, named: readonly string[] | null, handover: Handover) {
     [this.#site, this.#release, this.#repository, this.#named] = [
       dirname(dirname(release)),
       release,
       repository,
       named,
     ];
+    this.#handover = handover;
     this.#tracked = listFiles(release);
   }
 
@@ -74,11 +77,12 @@ export class SharedLinks {
     if (hasLinkAbove(this.#release, path)) return;
     const stat = statOf(own);
     if (isLinkToShared(this.#release, path) || (stat !== undefined && this.#hasServed)) return;
+    const target = this.#hasServed ? this.#homeOf(path) : this.#handover.targetOf(path);
     if (stat !== undefined && !stat.isSymbolicLink())
       for (const file of this.#tracked.filter((one) => isInside(one, path))) this.#offer(file);
     rmSync(own, { recursive: true, force: true });
     mkdirSync(dirname(own), { recursive: true });
-    symlinkSync(this.#homeOf(path), own);
+    symlinkSync(target, own);
   }
 
   /** The shared place gets what it lacks of the pushed files, and keeps its data. */

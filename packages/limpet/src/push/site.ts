@@ -1,9 +1,8 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
-import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Status } from '@limpet/supervisor';
-import { realOf } from '../service/changes.ts';
+import { pointLink, realOf } from '../service/changes.ts';
 import { readServices, type Service, startArguments, stateFolderOf } from '../service/installed-services.ts';
 import { tryProgram } from '../service/machine.ts';
 
@@ -77,11 +76,7 @@ export class PushSite {
     return name === '..' ? null : join(this.folder, 'releases', name);
   }
 
-  /** Replaces the link at once, so that a start never finds it missing. */
   point(name: 'current' | 'previous', release: string): void {
-    const link = join(this.folder, name);
-    rmSync(`${link}.new`, { force: true });
-    symlinkSync(release, `${link}.new`);
-    renameSync(`${link}.new`, link);
+    pointLink(join(this.folder, name), release);
   }
 }

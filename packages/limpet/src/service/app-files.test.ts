@@ -88,6 +88,17 @@ describe('the move to the shared place', () => {
     expect(readFileSync(shared.homeOf('a.db'), 'utf8')).toBe('2');
   });
 
+  test('keeps a file that is shared already when its folder is shared too', () => {
+    const root = folderWith({ 'shared/data/a.db': 'rows', 'releases/1/data/b': 'new' });
+    const [current, changes] = [join(root, 'releases/1'), new Changes()];
+    changes.link(join(current, 'data/a.db'), join(root, 'shared/data/a.db'));
+    const shared = new SharedFiles({ state: root, folder: join(root, 'app'), releases: [current], current }, changes);
+    shared.gather({ path: 'data', isFallback: false }, 'none');
+    changes.commit();
+    expect(['a.db', 'b'].map((name) => readFileSync(join(current, 'data', name), 'utf8'))).toEqual(['rows', 'new']);
+    expect(changes.lines).toEqual([]);
+  });
+
   test('is undone to the last file', () => {
     const { root, changes } = gather();
     expect(changes.undo()).toEqual([]);

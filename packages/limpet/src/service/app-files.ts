@@ -1,4 +1,14 @@
-import { closeSync, type Dirent, existsSync, mkdtempSync, openSync, readdirSync, readSync, rmSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  type Dirent,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { findUntrusted } from '@limpet/config';
@@ -37,17 +47,23 @@ export function pathBelow(folder: string, path: string): string | null {
 export const outermost = (paths: readonly string[]): readonly string[] =>
   [...new Set(paths)].filter((path) => !paths.some((other) => other !== path && isInside(path, other))).sort();
 
-function isSqlite(file: string): boolean {
+/** The first 16 bytes, each as a character. Empty if the file cannot be read. */
+export function readHead(file: string): string {
   const head = Buffer.alloc(16);
   try {
-    const fd = openSync(file, 'r');
-    readSync(fd, head);
-    closeSync(fd);
+    // A pipe without a writer would never open.
+    const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
+    try {
+      return head.toString('latin1', 0, readSync(fd, head));
+    } finally {
+      closeSync(fd);
+    }
   } catch {
-    return false;
+    return '';
   }
-  return head.toString('latin1') === 'SQLite format 3\0';
 }
+
+export const isSqlite = (file: string): boolean => readHead(file) === 'SQLite format 3\0';
 
 /** By its ending, or by the first bytes of an SQLite database. */
 export function isDatabase(file: string): boolean {
@@ -71,11 +87,25 @@ function listFolder(folder: string): readonly Dirent[] {
 }
 
 /** Calls `visit` for each path below `root`, and enters a folder if it returns true. It follows no link, and skips closed folders. */
-export function walk(root: string, visit: (path: string, isFolder: boolean) => boolean, from = ''): void {
+export function walk(
+  root: string,
+  visit: (path: string, isFolder: boolean, isLink: boolean) => boolean,
+  from = '',
+): void {
   for (const entry of listFolder(join(root, from))) {
     const path = join(from, entry.name);
-    if (visit(path, entry.isDirectory()) && entry.isDirectory()) walk(root, visit, path);
+    if (visit(path, entry.isDirectory(), entry.isSymbolicLink()) && entry.isDirectory()) walk(root, visit, path);
   }
+}
+
+/** The links below `root`, except those of packages and of git. */
+export function listLinks(root: string): readonly string[] {
+  const links: string[] = [];
+  walk(root, (path, _, isLink) => {
+    if (isLink) links.push(path);
+    return !/^(?:node_modules|\.git)$/.test(basename(path));
+  });
+  return links;
 }
 
 function hasSource(folder: string): boolean {
@@ -91,12 +121,15 @@ function hasSource(folder: string): boolean {
 type IsOutsideGit = (folder: string) => boolean;
 
 function isDataFolder(root: string, path: string, tracked: readonly string[], isOutsideGit: IsOutsideGit): boolean {
-  const isUploads = uploadsPattern.test(basename(path));
-  if (!isUploads && !dataFolderPattern.test(path)) return false;
+  const [name, above] = [basename(path), dirname(path)];
+  const isAtTop = above === '.';
+  const isUploads = uploadsPattern.test(name);
+  // Further down, a name such as db or files is more often a part of the code.
+  if (!isUploads && !(isAtTop && dataFolderPattern.test(name))) return false;
   const pushed = tracked.filter((file) => isInside(file, path));
   // Users may upload scripts to public/uploads, but src/uploads has the code that takes them.
-  if (isUploads && /^(?:\.|.*(?:public|static))$/.test(dirname(path)))
-    return !pushed.some((file) => sourcePattern.test(file));
+  const isServed = isAtTop || /(?:public|static)$/.test(above);
+  if (isUploads && isServed) return !pushed.some((file) => sourcePattern.test(file));
   return pushed.length === 0 && !hasSource(join(root, path)) && isOutsideGit(path);
 }
 

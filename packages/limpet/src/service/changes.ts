@@ -50,6 +50,14 @@ export function writeWhole(path: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
+/** Makes or replaces the link at once, so that nobody finds it missing. */
+export function pointLink(path: string, target: string): void {
+  const draft = `${path}.new-by-limpet-${process.pid}`;
+  rmSync(draft, { force: true });
+  symlinkSync(target, draft);
+  renameSync(draft, path);
+}
+
 function move(from: string, to: string): void {
   try {
     renameSync(from, to);

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { LimpetError } from '@limpet/core';
 import { messageOf } from '../output/units.ts';
-import { firstRelease, madeFileOf, recordMade } from '../push/release-record.ts';
+import { besideRelease, firstRelease, recordMade } from '../push/release-record.ts';
 import { giveTo, may } from './access.ts';
 import { allowPushes, isLogin, lacksHome, prepareAccount } from './account.ts';
 import { isInside, sqliteEndings } from './app-files.ts';
@@ -23,6 +23,7 @@ import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram
 import { OwnFiles } from './own-files.ts';
 import { commandFor, type InstallRequest } from './plan-service.ts';
 import { addressesIn, assertPortsAreFree } from './ports.ts';
+import { adoptRestored, findRestoredOwner } from './restored-folder.ts';
 import { resolveSafely } from './root-changes.ts';
 import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from './service-files.ts';
 import { Units } from './units.ts';
@@ -86,14 +87,16 @@ function applyChanges(
   units: Units,
   changes: Changes,
 ): Served {
+  const restored = former === null ? findRestoredOwner(asked, installed) : null;
   const account = prepareAccount(asked, changes);
+  if (restored !== null) adoptRestored(asked, restored, account, changes);
   if (former !== null) {
     units.pause();
     for (const path of [stateFolderOf(asked.name), asked.runDir])
       giveTo(account, resolveSafely(path) ?? path, changes, former);
   }
   const own = new OwnFiles(asked, named, account, changes);
-  const readsMore = own.openForReading(former);
+  const readsMore = own.openForReading(former ?? restored);
   assertCanRun(asked, account);
   own.chooseShared();
   // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
@@ -191,8 +194,14 @@ function assertNameIsFree(plan: ServicePlan, installed: InstalledService | undef
     );
   const state = existsSync(stateFolderOf(name)) ? statOf(realpathSync(stateFolderOf(name))) : undefined;
   // Most folders in /var/lib are root's, so that proves nothing.
-  const isOwn = former !== null || (state?.uid === account?.uid && (account?.uid !== 0 || existsSync(plan.runDir)));
-  if (state !== undefined && !isOwn) throw refuse(`${stateFolderOf(name)} belongs to another user`);
+  const isOwn =
+    former !== null ||
+    findRestoredOwner(plan, installed) !== null ||
+    (state?.uid === account?.uid && (account?.uid !== 0 || existsSync(plan.runDir)));
+  if (state !== undefined && !isOwn)
+    throw serviceError(
+      `${stateFolderOf(name)} belongs to another user: choose another name with --name. If it is from a backup, also restore ${recordFileOf(name)}`,
+    );
   for (const file of filesOf(plan).filter(isUnit)) {
     const { path } = file;
     const loaded = runProgram(['systemctl', 'show', '--value', '-p', 'FragmentPath', relative(unitsFolder, path)]);
@@ -251,6 +260,19 @@ function assertServes(plan: ServicePlan, given: string | null, { file, node }: S
   );
 }
 
+/** Copies `folder` of `source` to the same place in `target`, except the `skipped` paths. */
+function copyWithout(skipped: readonly string[], source: string, target: string, folder = '.'): void {
+  mkdirSync(join(target, folder), statSync(join(source, folder)).mode | 0o700);
+  const whole: string[] = [];
+  for (const entry of readdirSync(join(source, folder), { withFileTypes: true })) {
+    const path = join(folder, entry.name);
+    if (skipped.includes(path)) continue;
+    if (entry.isDirectory() && skipped.some((one) => isInside(one, path))) copyWithout(skipped, source, target, path);
+    else whole.push(`${join(source, path)}\0`);
+  }
+  runProgram(['xargs', '-0r', 'cp', '-RP', '--preserve=mode', '-t', join(target, folder)], { input: whole.join('') });
+}
+
 /** Makes the repository, and a first release from the app's folder. Call it as the service's user. */
 function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, changes: Changes): void {
   const state = stateFolderOf(name);
@@ -264,12 +286,11 @@ function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, changes: 
   const first = join(state, 'releases', firstRelease);
   const source = realpathSync(folder);
   const shared = own.shared.flatMap(({ path }) => ['', ...sqliteEndings].map((ending) => path + ending));
-  const filter = (path: string): boolean => !['.git', '.limpet', ...shared].includes(relative(source, path));
-  for (const path of [first, madeFileOf(first)]) changes.makeFolder(dirname(path));
+  for (const path of [first, besideRelease('made', first)]) changes.makeFolder(dirname(path));
   // Without the link, a release of this name may be all that is left of the app's files.
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
-  changes.onUndo(() => [join(state, 'current'), first, madeFileOf(first)].forEach(remove));
-  cpSync(source, first, { recursive: true, verbatimSymlinks: true, filter });
+  changes.onUndo(() => [join(state, 'current'), first, besideRelease('made', first)].forEach(remove));
+  copyWithout(['.git', '.limpet', ...shared], source, first);
   recordMade(first);
   symlinkSync(first, join(state, 'current'));
   changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);

@@ -2,6 +2,7 @@ import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
+import { redirectFileCalls, UserProcess } from './user-process.ts';
 
 export interface Account {
   readonly uid: number;
@@ -37,15 +38,53 @@ export function assertSystemd(remedy = 'use sudo'): void {
 /** The user as whom `asUser` works now. */
 let actor: Account | null = null;
 
+/** By user, on a Node that cannot change its own. Null until that is needed. */
+let userProcesses: Map<number, UserProcess> | null = null;
+
+/** False for a Node 20 that is linked to the system's libuv. */
+export function canChangeUser(): boolean {
+  try {
+    process.seteuid?.(process.geteuid?.() ?? 0);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function processOfActor(): UserProcess | null {
+  if (actor === null || userProcesses === null) return null;
+  const found = userProcesses.get(actor.uid) ?? new UserProcess(actor, { PATH: systemPath });
+  userProcesses.set(actor.uid, found);
+  return found;
+}
+
+/** Call it before userdel and usermod, which refuse a user who has a process. */
+export function endUserProcesses(): void {
+  for (const one of userProcesses?.values() ?? []) one.end();
+  userProcesses?.clear();
+}
+
 function switchTo(account: Account | null): void {
-  process.seteuid?.(0);
-  process.setgroups?.(account?.groups ?? [0]);
-  process.setegid?.(account?.gid ?? 0);
-  process.seteuid?.(account?.uid ?? 0);
+  if (userProcesses === null && !canChangeUser()) {
+    userProcesses = new Map();
+    redirectFileCalls(processOfActor);
+  }
+  if (userProcesses === null) {
+    process.seteuid?.(0);
+    process.setgroups?.(account?.groups ?? [0]);
+    process.setegid?.(account?.gid ?? 0);
+    process.seteuid?.(account?.uid ?? 0);
+  }
   actor = account;
 }
 
-/** Works with files and runs programs with only the rights of a user, so that a link among that user's files cannot mislead root. */
+/** The user whose rights the calls of node:fs have now. */
+export const actingUid = (): number | undefined => actor?.uid ?? process.geteuid?.();
+
+/**
+ * Works with files and runs programs with only the rights of a user, so that a link among that user's files cannot mislead root. `act` may
+ * use `tryProgram`, and the synchronous functions of node:fs without callbacks.
+ */
 export function asUser<Result>(account: Account | null, act: () => Result): Result {
   const before = actor;
   if (account === before) return act();
@@ -63,7 +102,7 @@ export function keepUser<Args extends unknown[]>(step: (...args: Args) => unknow
   return (...args) => asUser(account, () => step(...args));
 }
 
-/** Gives up root's rights for good. */
+/** Gives up root's rights for good. Ask `canChangeUser` first. */
 export function becomeUser({ uid, gid, groups }: Account): void {
   process.setgroups?.(groups);
   process.setgid?.(gid);
@@ -105,17 +144,20 @@ export function runProgram(words: readonly string[], options: SpawnSyncOptions =
   return output;
 }
 
-/** Runs a program as the user, who also enters `cwd`. It has a session of its own, so it cannot reach root's terminal. */
+/** The words that run a program as the user. The user enters `cwd`, because a link may lead to a folder that only root can reach. */
+export function commandAs({ uid, gid, groups }: Account, words: readonly string[], cwd?: string): readonly string[] {
+  const enter = cwd === undefined ? [] : ['sh', '-c', 'cd "$0" && exec "$@"', cwd];
+  return ['setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join()}`, ...enter, ...words];
+}
+
+/** Runs a program as the user. It has a session of its own, so it cannot reach root's terminal. */
 export function tryProgramAs(
   account: Account,
   words: readonly string[],
   { cwd = '/', ...options }: SpawnSyncOptions = {},
 ): ProgramResult {
-  const { uid, gid, groups } = account;
-  const become = ['setsid', 'setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join()}`];
-  const enter = ['sh', '-c', 'cd "$0" && exec "$@"', String(cwd)];
   const env = { ...variablesOf(account), ...options.env };
-  return asUser(null, () => tryProgram([...become, ...enter, ...words], { ...options, env }));
+  return asUser(null, () => tryProgram(['setsid', ...commandAs(account, words, String(cwd))], { ...options, env }));
 }
 
 /** `user` is a name or a number. */

@@ -3,6 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { findUntrusted } from '@limpet/config';
 import { printable } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
+import { listReleases } from '../push/release-record.ts';
 import { canWrite, findClosed, giveTo, letRead, may } from './access.ts';
 import {
   envFilePattern,
@@ -12,6 +13,7 @@ import {
   isInside,
   listCloned,
   listIgnored,
+  listLinks,
   listPushed,
   outermost,
   sqliteEndings,
@@ -32,6 +34,8 @@ import {
   type AppCopy,
   formatSharedList,
   holdsCode,
+  isInPackage,
+  isOwnLink,
   isSameFile,
   readSharedList,
   SharedFiles,
@@ -109,12 +113,9 @@ export class OwnFiles {
 
   get #places(): SharedPlaces {
     return this.#asUser(() => {
-      const root = join(this.#state, 'releases');
-      const entries =
-        this.#plan.hasReleases && statOf(root)?.isDirectory() ? readdirSync(root, { withFileTypes: true }) : [];
-      const releases = entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(root, name));
+      const releases = this.#plan.hasReleases ? listReleases(this.#state).toReversed() : [];
       const current = realOf(workingFolderOf(this.#plan)) ?? this.#folder;
-      return { state: this.#state, folder: this.#folder, releases: releases.sort().reverse(), current };
+      return { state: this.#state, folder: this.#folder, releases, current };
     });
   }
 
@@ -164,8 +165,10 @@ export class OwnFiles {
     const settings = this.#named.inside.filter((path) => !tracked.includes(path));
     const isSetting = (path: string): boolean =>
       envFilePattern.test(basename(path)) || basename(path) === '.npmrc' || this.#named.inside.includes(path);
-    const data = [...writable, ...found.data, ...this.#named.shared.filter((path) => !isSetting(path))];
-    const before = readSharedList(state);
+    const flagged = this.#named.shared.filter((path) => !isInPackage(path));
+    const data = [...writable, ...found.data, ...flagged.filter((path) => !isSetting(path))];
+    const before =
+      statOf(sharedListOf(state)) === undefined ? this.#recoverList([folder, current]) : readSharedList(state);
     const always = [
       ...data,
       ...inReleases.flatMap((one) => one.data),
@@ -188,9 +191,17 @@ export class OwnFiles {
         `warning: git ignores ${listed(lacking)}, so a push does not bring that. If the app needs it, and the build does not make it, run: ${formatInstall(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
       );
     this.shared = paths.map((path) => ({ path, isFallback: !always.includes(path) }));
-    this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...this.#named.shared];
+    this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...flagged];
     this.#list = [...this.shared, ...before.filter(({ path }) => isCode(path))];
     this.#data = outermost(data.filter((path) => !isCode(path) && paths.some((one) => isInside(path, one))));
+  }
+
+  /** A backup may lack the list. The links to `shared` still show what it had. */
+  #recoverList(places: readonly string[]): readonly SharedPath[] {
+    const linked = places.flatMap((place) =>
+      listLinks(place).filter((path) => isOwnLink(this.#state, join(place, path), path)),
+    );
+    return [...(this.#plan.shared ?? []), ...linked].map((path) => ({ path, isFallback: false }));
   }
 
   /** Earlier releases of Limpet have moved root's files to `shared`, where the app can replace them. */
@@ -207,10 +218,17 @@ export class OwnFiles {
         this.#changes.say(`moved ${printable(path)} back to ${this.#folder}, where the app cannot replace it`);
       else if (isRun)
         this.#changes.say(
-          `warning: the app can replace ${printable(own)}, which is a link. Read that file, and then run: ${printable(formatCommand(['cp', '--remove-destination', this.#homeOf(path), own]))}`,
+          `warning: the app can replace ${printable(own)}, which is a link. Read that file, and then run: ${this.#formatCopyBack(path)}`,
         );
       return false;
     });
+  }
+
+  /** The user reads the file, because it may have become a link to one of root's. */
+  #formatCopyBack(path: string): string {
+    const read = formatCommand(['runuser', '-u', this.#account.name, '--', 'cat', this.#homeOf(path)]);
+    const write = formatCommand(['install', '-m', '600', '/dev/stdin', join(this.#folder, path)]);
+    return `${printable(`${read} | ${write}`)} && ${formatInstall(this.#plan.name, '', [])}`;
   }
 
   /** Lets the user read what the app's folder has, and the files that Limpet's flags name. Returns whether it could not before. */
@@ -229,7 +247,7 @@ export class OwnFiles {
       this.#changes.say(`gave ${secretFile.path} to the user ${account.name}`);
     if (secret !== null && secretFile?.isConfirmed === false && !may(account, '-r', secret))
       this.#changes.say(
-        `warning: the user ${account.name} cannot read ${printable(secret)}. To give it that file, name it with --secret-file`,
+        `warning: the user ${account.name} cannot read the secretFile of the configuration, which the app may have chosen. If you have made that file for this service, name it with --secret-file`,
       );
     const closed = [
       ...findClosed(this.#folder, account).map((path) => join(this.#folder, path)),
@@ -240,9 +258,15 @@ export class OwnFiles {
     );
     const others = closed.filter((path) => !opened.has(path) && !may(account, '-r', path));
     if (opened.size > 0) this.#changes.say(`let the user ${account.name} read ${listed(outermost([...opened]))}`);
-    if (others.length > 0)
+    const exposed = others.filter((path) => findUntrusted(dirname(path)) !== null);
+    const fixed = others.filter((path) => !exposed.includes(path));
+    if (fixed.length > 0)
       this.#changes.say(
-        `warning: the user ${account.name} cannot read ${listed(others)}. Limpet opens no file that another group uses, and none of root's in a folder that others can write. If the app needs that, open it with chgrp and chmod, or with usermod -aG, and restart the service`,
+        `warning: the user ${account.name} cannot read ${listed(fixed)}. Limpet opens no file that another group uses. If the app needs that, open it with chgrp and chmod, or with usermod -aG, and restart the service`,
+      );
+    if (exposed.length > 0)
+      this.#changes.say(
+        `warning: the user ${account.name} cannot read ${listed(exposed)}. Another user may have put a link to any file there, so Limpet does not open that. If the app needs it, ${this.#copyAdvice}`,
       );
     return opened.size > 0;
   }
@@ -307,7 +331,7 @@ export class OwnFiles {
       ];
       const copy = this.#findAppCopy(one.path);
       if (copy === 'moved') {
-        if (statOf(own)?.uid !== account.uid) throw serviceError(this.#adviseChown(one.path, own));
+        if (statOf(own)?.uid !== account.uid) throw serviceError(this.#explainReadOnly(one.path));
         this.#asUser(() => changes.makeFolder(dirname(aside), 0o700));
         for (const ending of ['', ...sqliteEndings]) handOver(own + ending, aside + ending, account, changes);
       }
@@ -323,10 +347,19 @@ export class OwnFiles {
     this.#asUser(() => this.#report());
   }
 
-  #adviseChown(path: string, real: string): string {
-    const chown = formatCommand(['chown', '-hR', this.#account.name, real]);
+  get #copyAdvice(): string {
+    return `replace it with a copy that you write as that user, with runuser -u ${this.#account.name} --`;
+  }
+
+  /** Advises a chown only of a place to which root's own links and folders lead. */
+  #explainReadOnly(path: string): string {
+    const own = join(this.#folder, path);
+    const [real, untrusted] = [realOf(own), findUntrusted(own)];
+    const isRootsChoice = real !== null && (untrusted === null || untrusted.path === real);
     return printable(
-      `the app cannot write ${path}, and Limpet does not give ${real} away. If that is the app's, run: ${chown}`,
+      isRootsChoice
+        ? `the app cannot write ${path}, and Limpet does not give ${real} away. If that is the app's, run: ${formatCommand(['chown', '-hR', this.#account.name, real])}`
+        : `the app cannot write ${path}, and another user may have chosen where that leads. If the app needs it, ${this.#copyAdvice}`,
     );
   }
 
@@ -336,7 +369,7 @@ export class OwnFiles {
     const [account, state] = [this.#account, stateFolderOf(name)];
     for (const path of this.#data) {
       const real = realOf(join(this.#folder, path));
-      if (real !== null && !canWrite(account, real)) this.#changes.say(`warning: ${this.#adviseChown(path, real)}`);
+      if (real !== null && !canWrite(account, real)) this.#changes.say(`warning: ${this.#explainReadOnly(path)}`);
     }
     if (!hasReleases) {
       const closed = findOwnFiles(this.#folder, []).data.filter(
@@ -378,7 +411,8 @@ export function describeOwnFiles(service: Service): readonly string[] {
   return asUser(account, () => {
     const state = realOf(stateFolderOf(service.name)) ?? stateFolderOf(service.name);
     const named = [...readSharedList(state).map(({ path }) => path), ...(service.writable ?? [])];
-    const places = [join(state, 'shared'), realOf(workingFolderOf(service)) ?? service.folder];
+    // The app may have replaced a link to `shared` with a newer file.
+    const places = [realOf(workingFolderOf(service)) ?? service.folder, join(state, 'shared')];
     const found = places.map((place) => findOwnFiles(place, [], () => false));
     const paths = outermost([...named, ...found.flatMap(({ data, envFiles }) => [...data, ...envFiles])]);
     const kept = paths.flatMap((path) => {
@@ -391,11 +425,11 @@ export function describeOwnFiles(service: Service): readonly string[] {
     const lost = all.filter(({ real }) => home !== null && isInside(real, home)).map(({ path }) => path);
     if (home !== null && isInside(realOf(service.runDir) ?? service.runDir, home)) lost.push('the sessions');
     return [
-      ...kept.map(({ path, real }) => `${path} is at ${real}`),
+      ...kept.map(({ path, real }) => printable(`${path} is at ${real}`)),
       ...(lost.length === 0 || account.uid === 0
         ? []
         : [
-            `warning: userdel -r ${account.name} would delete ${home}, and with it ${lost.join(', ')}. Copy what you need first`,
+            `warning: userdel -r ${account.name} would delete ${home}, and with it ${printable(lost.join(', '))}. Copy what you need first`,
           ]),
     ];
   });

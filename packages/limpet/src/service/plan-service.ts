@@ -7,12 +7,13 @@ import { packageFiles } from '../package-files.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { logicalFolder } from '../start/release-link.ts';
 import { findLoginNode, isLogin } from './account.ts';
-import { isInside, pathBelow } from './app-files.ts';
+import { isInside, outermost, pathBelow } from './app-files.ts';
 import { realOf } from './changes.ts';
 import {
   findServiceAt,
   type InstalledService,
   onlyService,
+  recordFileOf,
   repositoryOf,
   stateFolderOf,
   userOf,
@@ -23,7 +24,8 @@ import { asUser, findAccount, findNode, isRoot, systemPath } from './machine.ts'
 import type { NamedFiles } from './own-files.ts';
 import { addressesOfSocket, portOf } from './ports.ts';
 import { isOpenToApp, loadAsUser } from './read-settings.ts';
-import type { ServicePlan } from './service-files.ts';
+import { type ServicePlan, unitsFolder } from './service-files.ts';
+import { isAppCode, isInPackage, isListable } from './shared-files.ts';
 
 /** Valid for a user and for a unit. */
 const namePattern = /^[a-z][a-z0-9_-]{0,30}$/;
@@ -131,6 +133,14 @@ export async function planService(call: Invocation, installed: InstalledService 
   return { plan, settings, named, namesApp: former === undefined };
 }
 
+/** All that a restore of the service needs. */
+export function listBackupPaths({ plan: { name, folder, runDir }, named }: InstallRequest): readonly string[] {
+  const settings = [`${name}.service.d`, `${name}.socket.d`].map((one) => join(unitsFolder, one)).filter(existsSync);
+  const paths = [folder, stateFolderOf(name), runDir, recordFileOf(name), ...named.outside, ...settings];
+  // tar takes a link without what it leads to.
+  return outermost([...paths, ...[folder, stateFolderOf(name)].map((path) => realOf(path) ?? path)]);
+}
+
 /** Only root may open these ports, so the app must not get one by changing its configuration file. */
 function assertNoNewLowPort({ settings, origins }: ResolvedOptions, name: string): void {
   const present = addressesOfSocket(name).map(portOf);
@@ -185,11 +195,11 @@ function readOwnPath(flag: string, text: string, folder: string, appFile: string
     throw usageError(
       `${flag} takes a path in ${folder}. To let the app write ${whole}, give that to its user with chown -R`,
     );
-  if (/\p{Cc}|^[?\s]|\s$/u.test(path)) throw usageError(`${flag} cannot take ${JSON.stringify(text)}: rename it`);
+  if (!isListable(path)) throw usageError(`${flag} cannot take ${JSON.stringify(text)}: rename it`);
   const isCode =
-    /^(?:\.|\.git|package(?:-lock)?\.json|node_modules(?:\/(?!\.cache).*)?)$/.test(path) ||
+    isAppCode(path) ||
     (appFile !== null && isInside(appFile, join(real, path))) ||
-    (flag === '--writable' && /^limpet\.config\./i.test(path));
+    (flag === '--writable' && (isInPackage(path) || /^limpet\.config\./i.test(path)));
   if (isCode)
     throw usageError(
       `${flag} ${text} would include the app's code: name only its own files and folders, such as uploads or app.db`,

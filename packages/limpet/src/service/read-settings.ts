@@ -15,32 +15,40 @@ const moduleTimeoutMs = 60_000;
 const printExport = `const { default: values = null } = await import(process.argv[1]);
 process.stdout.write('\\n' + JSON.stringify(values), () => process.exit());`;
 
+/** Who can change a file that root does not trust: its owner, or else the owner of a folder above it, or else anybody. */
+function findWriter(path: string, folderUid: number): Account {
+  const owners = [statOf(path)?.uid ?? 0, folderUid];
+  return accountOf(owners.find((uid) => uid !== 0) ?? nobodyUid);
+}
+
 /**
  * The service's user reads the file. If there is no such user yet, or the file is closed to that user, root reads a file that it trusts,
- * and the owner reads any other. `node` is one that the service's user can run.
+ * and whoever can change any other file reads that. This process refuses an untrusted file itself.
  */
+function chooseReader(path: string, account: Account | null): Account | 'this process' {
+  if (!isRoot()) return 'this process';
+  if (account !== null && account.uid !== 0 && may(account, '-r', path)) return account;
+  const untrusted = findUntrusted(path);
+  if (untrusted === null) return 'this process';
+  const writer = findWriter(path, untrusted.uid);
+  return may(writer, '-r', path) ? writer : 'this process';
+}
+
+/** `account` is the service's user, if that exists. `node` is a Node that this user can run. */
 export function loadAsUser(account: Account | null, node: string, folder: string): ConfigLoader {
   const own = loadInProcess();
-  const chooseReader = (path: string): Account | null => {
-    if (!isRoot()) return null;
-    if (account !== null && account.uid !== 0 && may(account, '-r', path)) return account;
-    const untrusted = findUntrusted(path);
-    if (untrusted === null) return null;
-    const owner = accountOf(statOf(path)?.uid || untrusted.uid || nobodyUid);
-    return may(owner, '-r', path) ? owner : null;
-  };
   return {
     async readText(path) {
-      const reader = chooseReader(path);
-      if (reader === null) return await own.readText(path);
+      const reader = chooseReader(path, account);
+      if (reader === 'this process') return await own.readText(path);
       return asUser(reader, () => {
         if (!statSync(path).isFile()) throw new Error('it is not a file');
         return decodeText(readFileSync(path));
       });
     },
     async importModule(path) {
-      const reader = chooseReader(path);
-      if (reader === null) return await own.importModule(path);
+      const reader = chooseReader(path, account);
+      if (reader === 'this process') return await own.importModule(path);
       const words = [node, '--input-type=module', '-e', printExport, pathToFileURL(path).href];
       const { isOk, output } = tryProgramAs(reader, words, { cwd: folder, timeout: moduleTimeoutMs });
       if (!isOk) throw new Error(`as the user ${reader.name}: ${/^\w*Error\b.*/m.exec(output)?.[0] ?? output}`);

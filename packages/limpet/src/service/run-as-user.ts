@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import type { ExitCode } from '../command-line/command.ts';
 import { packageFiles } from '../package-files.ts';
+import { may } from './access.ts';
 import type { Target } from './find-target.ts';
 import { startArguments, userOf, workingFolderOf } from './installed-services.ts';
-import { becomeUser, findAccount, isRoot, serviceError, variablesOf } from './machine.ts';
+import { becomeUser, canChangeUser, commandAs, findAccount, isRoot, serviceError, variablesOf } from './machine.ts';
 
 /** The other variables of root's shell may hold its credentials. */
 const passedPattern = /^(?:LIMPET_\w+|LC_\w+|LANG|TZ|TERM|COLORTERM|NO_COLOR|PATH|PWD|PORT|NODE_ENV|JOURNAL_STREAM)$/;
@@ -20,19 +21,26 @@ export async function runAsUser(
   if (account === null)
     throw serviceError(`the user ${service && userOf(service)} is missing: run limpet service install again`);
   const isDropped = account !== undefined && account.uid !== 0;
-  if (isDropped) becomeUser(account);
+  const needsSetpriv = isDropped && !canChangeUser();
+  if (isDropped && !needsSetpriv) becomeUser(account);
   const passed = Object.fromEntries(Object.entries(process.env).filter(([name]) => passedPattern.test(name)));
   const env = isDropped ? { ...passed, ...variablesOf(account) } : process.env;
   const command = service !== undefined && existsSync(service.command) ? service.command : packageFiles.command;
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
   const checked = target.kind === 'service' && verb === 'check' ? target.service : null;
   const given = checked === null ? [] : startArguments({ start: { ...checked.start, rest: [] } });
-  const child = spawn(service?.node ?? process.execPath, ['--', command, verb, ...given, ...others], {
-    cwd: checked === null ? undefined : workingFolderOf(checked),
+  if (needsSetpriv && !may(account, '-r', command))
+    throw serviceError(`the user ${account.name} cannot read ${command}: run a Limpet that all users can read`);
+  const words = [service?.node ?? process.execPath, '--', command, verb, ...given, ...others];
+  const cwd = checked === null ? undefined : workingFolderOf(checked);
+  const runDir = target.kind === 'service' ? target.service.runDir : target.runDir;
+  const [file = '', ...args] = needsSetpriv ? commandAs(account, words, cwd) : words;
+  const child = spawn(file, args, {
+    cwd: needsSetpriv ? undefined : cwd,
     stdio: 'inherit',
     // In root's session, the user's code could type commands into root's terminal with TIOCSTI.
     detached: isDropped,
-    env: target.kind === 'service' ? { ...env, LIMPET_RUN_DIR: target.service.runDir } : env,
+    env: runDir === undefined ? env : { ...env, LIMPET_RUN_DIR: runDir },
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGWINCH'] as const)
     process.on(signal, () => child.kill(signal));

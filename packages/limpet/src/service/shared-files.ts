@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings, uploadsPattern } from './app-files.ts';
 import { type Changes, readPresent, realOf, statOf } from './changes.ts';
-import { runProgram, serviceError, tryProgram } from './machine.ts';
+import { actingUid, runProgram, serviceError, tryProgram } from './machine.ts';
 
 /*
  * Each release has a link to a shared path in `shared/` of the service's own folder. Data lives there. For a file that people edit, such as
@@ -31,6 +31,24 @@ export const readSharedList = (state: string): readonly SharedPath[] =>
 export const formatSharedList = (paths: readonly SharedPath[]): string =>
   paths.map(({ path, isFallback }) => `${isFallback ? '?' : ''}${path}\n`).join('');
 
+/** Whether a line of the list can hold the path. */
+export const isListable = (path: string): boolean => !/\p{Cc}|^[?\s]|\s$/u.test(path);
+
+/** Whether root's own tools may run or obey what the app's folder has at the path. Some packages keep data in their own folder. */
+export const isAppCode = (path: string): boolean =>
+  /^(?:\.|package(?:-lock)?\.json|node_modules(?:\/(?:@[^/]+\/)?[^./][^/]*)?)$/.test(path) ||
+  ['.git', '.ssh', 'node_modules/.bin', 'node_modules/limpet'].some((folder) => isInside(path, folder));
+
+/** Root's Limpet may load the packages of the app's folder, so only the releases share such a path. */
+export const isInPackage = (path: string): boolean => /^node_modules\/(?!\.cache(?:\/|$))/.test(path);
+
+/** Whether `file` is Limpet's link for a shared path. It leads to `shared`, or to a release that may have newer content. */
+export function isOwnLink(state: string, file: string, path: string): boolean {
+  if (!statOf(file)?.isSymbolicLink()) return false;
+  const [top = '', , ...rest] = relative(state, readlinkSync(file)).split('/');
+  return top === 'shared' || (['handover', 'releases'].includes(top) && rest.join('/') === path);
+}
+
 /**
  * Whether git's files at a shared path are code, of which each release gets its own. They are not if the operator has named the path, or
  * in a folder for uploads, which must stay one folder for the files that users add.
@@ -52,7 +70,7 @@ export function isSameFile(one: string, other: string): boolean {
 }
 
 /** The files in such a folder make sense only together: it is a database of LevelDB or Postgres. */
-const isDatabaseFolder = (folder: string): boolean =>
+export const isDatabaseFolder = (folder: string): boolean =>
   ['CURRENT', 'PG_VERSION'].some((name) => existsSync(join(folder, name)));
 
 /** The folders that have or need a service's shared paths. */
@@ -138,7 +156,7 @@ export class SharedFiles {
 
   /** The user cannot move or write what root has put into a release, but can replace it with a copy. */
   #adopt(own: string): void {
-    const isForeign = ['!', '-type', 'l', '!', '-uid', String(process.geteuid?.())];
+    const isForeign = ['!', '-type', 'l', '!', '-uid', String(actingUid())];
     if (tryProgram(['find', own, ...isForeign, '-print', '-quit']).output === '') return;
     const copy = `${own}.copied-by-limpet-${process.pid}`;
     this.#changes.onUndo(() => rmSync(copy, { recursive: true, force: true }));
@@ -172,7 +190,10 @@ export class SharedFiles {
     const origin = join(place, path);
     const from = place === this.#places.folder ? this.asideOf(place, path) : origin;
     const present = statOf(to);
-    if (present === undefined) {
+    // A file in this folder is shared already.
+    if (isOwnLink(this.#places.state, from, path) && (present !== undefined || readlinkSync(from) === to))
+      this.#changes.remove(from);
+    else if (present === undefined) {
       this.#move(from, to);
       this.#origins.set(to, origin);
     } else if (present.isDirectory() && statOf(from)?.isDirectory() && !isDatabaseFolder(to)) {
@@ -189,7 +210,7 @@ export class SharedFiles {
       for (const rest of ['', ...sqliteEndings].map((ending) => from + ending).filter(statOf))
         this.#changes.remove(rest);
     } else {
-      const wins = place === this.#places.current;
+      const wins = place === this.#places.current || origin === realOf(join(this.#places.current, path));
       const aside = this.asideOf(wins ? 'shared' : place, path);
       this.#changes.makeFolder(dirname(aside), 0o700);
       if (aside !== from) this.#move(wins ? to : from, aside);

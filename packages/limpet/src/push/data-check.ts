@@ -1,0 +1,137 @@
+import { join, normalize } from 'node:path';
+import { printable } from '@limpet/core';
+import { formatCommand } from '../command-line/shell-line.ts';
+import { isInside } from '../service/app-files.ts';
+import { formatInstall } from '../service/own-files.ts';
+import { isAppCode, isListable, readSharedList, sharedListOf } from '../service/shared-files.ts';
+import { foldersAbove } from './file-kinds.ts';
+import { type FoundData, findData, type NextRelease } from './find-data.ts';
+import { LeaveList } from './leave-list.ts';
+import { isInUse, listReleases, readRecord, recordNamed } from './release-record.ts';
+import type { GitRepository } from './repository.ts';
+import type { PushSite } from './site.ts';
+
+export interface Push {
+  readonly site: PushSite;
+  readonly repository: GitRepository;
+  readonly commit: string;
+  /** What follows `git push` and its options, to push this commit again. */
+  readonly pushWords: readonly string[];
+  /** The app's file in a release. */
+  readonly app: string;
+  /** The arguments of `limpet deploy`. */
+  readonly deployWords: readonly string[];
+  /** The data that the new release may do without. */
+  readonly left: readonly string[];
+  say(line: string): void;
+}
+
+export const formatNames = (names: readonly string[]): string => printable(names.join(', '));
+
+/** git takes no line break in an option, so such a name is left with a folder above it. */
+const leavable = (path: string): string => [path, ...foldersAbove(path)].find((one) => !/\p{Cc}/u.test(one)) ?? '.';
+
+/** Sees to it that whatever the app has written in any release is carried over to the next one, stops the push, or is named. */
+export class DataCheck {
+  readonly #push: Push;
+  readonly #next: NextRelease;
+  readonly #leaveList: LeaveList;
+  /** Nothing changes in a release that does not run, so one search is enough. */
+  readonly #idle = new Map<string, FoundData>();
+
+  /** The release `folder` is to take the place of `replaced`. */
+  constructor(push: Push, folder: string, replaced: string | null) {
+    this.#push = push;
+    this.#next = { folder, replaced, pushed: new Set(push.repository.listFiles(push.commit)) };
+    this.#leaveList = new LeaveList(push.site.folder, push.left);
+  }
+
+  get #others(): readonly string[] {
+    return listReleases(this.#push.site.folder).filter((release) => release !== this.#next.folder);
+  }
+
+  #search(old: string, next = this.#next): FoundData {
+    const known = this.#idle.get(old);
+    if (known !== undefined) return known;
+    const isIdle = old !== next.replaced && !isInUse(old);
+    const found = findData(old, next, this.#push.repository, (path) => this.#leaveList.covers(old, path));
+    if (isIdle) this.#idle.set(old, found);
+    return found;
+  }
+
+  /** Says why, if the next release would lack data. */
+  refuses(stage: 'before the build' | 'after the build'): boolean {
+    const { pushWords, say } = this.#push;
+    // Without a record, only a build shows what builds make.
+    const releases = this.#others.filter((old) => stage === 'after the build' || readRecord('made', old) !== null);
+    const losses = releases.map((old) => ({ old, ...this.#search(old).data })).filter(({ files }) => files.length > 0);
+    if (losses.length === 0) return false;
+    for (const { old, names } of losses) {
+      say(`Nothing was deployed: the new release would lack or reset this data of ${old}:`);
+      for (const name of names) say(`  ${printable(name)}`);
+    }
+    const places = [...new Set(losses.flatMap((one) => one.places))];
+    this.#adviseKeeping(places);
+    const options = [...new Set([...this.#leaveList.chosen, ...places.map(leavable)])];
+    const command = ['git', 'push', ...options.flatMap((path) => ['-o', `leave=${path}`]), ...pushWords];
+    say(`Then push again. To go on without it, add these options to your push, or run: ${formatCommand(command)}`);
+    return true;
+  }
+
+  #adviseKeeping(places: readonly string[]): void {
+    const { site, app, say } = this.#push;
+    const { service, folder } = site;
+    const [code, unlistable] = [
+      places.filter((path) => isAppCode(path) || isInside(normalize(app), path)),
+      places.filter((path) => !isListable(path)),
+    ];
+    if (code.length > 0)
+      say(
+        `Releases cannot share ${formatNames(code)}, which is code. To keep that change, commit it, or make the app write elsewhere.`,
+      );
+    if (unlistable.length > 0)
+      say(`Releases cannot share ${formatNames(unlistable)} under that name. To keep it, rename it.`);
+    const paths = places.filter((path) => !code.includes(path) && !unlistable.includes(path));
+    if (paths.length === 0) return;
+    say(
+      service === undefined
+        ? `To keep it, stop the app, move that to ${join(folder, 'shared')}, leave a link in its place, and add its path to ${sharedListOf(folder)}`
+        : `To keep it, run on the server, as root: ${formatInstall(service.name, '--shared', paths)}`,
+    );
+    const unlinked = paths.filter((path) => readSharedList(folder).some((one) => one.path === path));
+    if (unlinked.length > 0)
+      say(
+        `The releases share ${formatNames(unlinked)} already, but the app has replaced the link. If that happens again, let the app keep it in a folder of its own, and share that folder.`,
+      );
+  }
+
+  /** Names what stays behind in `old`. Data that the app has written there since the check stops the next push. Returns whether it has. */
+  #report(old: string, { data, others }: FoundData): boolean {
+    const { say } = this.#push;
+    if (others.files.length > 0) {
+      say(`These files stay in ${old}, and are not carried over: ${formatNames(others.names)}`);
+      recordNamed(old, others.files);
+    }
+    if (data.files.length === 0) return false;
+    say(`warning: during the deploy, the app has written ${formatNames(data.names)} in ${old}.`);
+    this.#adviseKeeping(data.places);
+    return true;
+  }
+
+  /** For a next release that serves. Returns the releases that still have data. */
+  reportDeployed(): readonly string[] {
+    const withData = this.#others.filter((old) => this.#report(old, this.#search(old)));
+    const added = this.#leaveList.save();
+    if (added.length > 0)
+      this.#push.say(
+        `Later pushes leave ${formatNames(added)} too. To end that, delete the line in ${this.#leaveList.file}.`,
+      );
+    return withData;
+  }
+
+  /** For a next release that has run, and was taken back in favour of `serving`. Returns whether it has data. */
+  reportWithdrawn(serving: string): boolean {
+    const { folder } = this.#next;
+    return this.#report(folder, this.#search(folder, { ...this.#next, folder: serving, replaced: null }));
+  }
+}
