@@ -16,8 +16,9 @@ import {
   stopProcess,
 } from '../../packages/limpet/dist/compare/server.js';
 import { exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
+import { copyOtherBuilds, isSelected } from './loops.mjs';
 import { startRedis } from './redis.mjs';
-import { copyBuild, appFile as file, peerName, startLimpet } from './stacks/setups.mjs';
+import { appFile as file, peerName, startLimpet } from './stacks/setups.mjs';
 
 const nodes = 4;
 const sessions = Number(process.env.USERS ?? 5_000);
@@ -138,13 +139,12 @@ async function measureAround({ url, users, agent }, rate, act) {
 }
 
 async function compare(event, sides, act) {
-  const { BEFORE, RATE, SIDES } = process.env;
-  const before = BEFORE && copyBuild(BEFORE);
+  const { RATE } = process.env;
   const starts = Object.entries({
     Limpet: () => startOwn(null),
-    ...(before && { 'Limpet before': () => startOwn(before) }),
+    ...Object.fromEntries(copyOtherBuilds(file).map(([name, build]) => [name, () => startOwn(build)])),
     ...sides,
-  }).filter(([name]) => SIDES?.split(',').includes(name) ?? true);
+  }).filter(([name]) => isSelected(name));
   const capacities = [];
   for (const [, start] of RATE ? [] : starts)
     capacities.push(await withFresh(start, (side) => measureCapacity(side, 4_000)));

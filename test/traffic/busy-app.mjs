@@ -9,6 +9,7 @@ import { WebSocketServer } from 'ws';
 while (existsSync('hold')) await sleep(10);
 
 const seen = [];
+const bodies = [];
 const queries = [];
 let pages = 0;
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
@@ -41,7 +42,16 @@ app.post('/count', (req, res) => {
   req.session.count = (req.session.count ?? 0) + 1;
   res.json({ count: req.session.count, node: process.env.LIMPET_NODE });
 });
-app.all('/', (req, res) => req.resume().on('end', () => res.json({ seen, pages })));
+app.all('/', (req, res) => {
+  let bytes = 0;
+  req.on('data', ({ length }) => {
+    bytes += length;
+  });
+  req.on('end', () => {
+    if (bytes > 0) bodies.push(`${req.query.name} ${bytes}`);
+    res.json({ seen, bodies, pages });
+  });
+});
 const server = app.listen(process.env.PORT);
 server.on('upgrade', ({ url }) => seen.push(...new URL(url, 'http://localhost').searchParams.getAll('name')));
 new WebSocketServer({ server });

@@ -10,7 +10,7 @@ import { Agent, request } from 'undici';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
-import { block, busyApp, times, tlsFlags, untilInFlight } from './busy.ts';
+import { block, busyApp, readMetric, times, tlsFlags, untilInFlight } from './busy.ts';
 
 interface Kind {
   readonly method: string;
@@ -84,36 +84,39 @@ describe.each<{ name: string; flags: readonly string[]; send: Send }>([
     return send(tcp, kind, `/?name=${name}`, at);
   }
 
-  /** Twenty clients wait and leave, and then one stays. `resume` lets the app run again. Returns the names that the app has seen. */
-  async function leaveUntil(kind: Kind, resume: () => unknown): Promise<readonly string[]> {
+  /** Twenty clients send a request one after the other, and leave. `resume` lets the app run again. Checks what the app has seen. */
+  async function leaveUntil(kind: Kind, resume: () => unknown, inFlight: number | null): Promise<void> {
     const prefix = `click${clicks++}-`;
-    const leaves = await Promise.all(times(20, (at) => sendAs(`${prefix}gone${at}`, kind, at)));
-    // A client that leaves sooner counts as the sender of a beacon, and one that closes may still listen for as long.
+    const names = times(20, (at) => `${prefix}${at}`);
+    const leaves: (() => void)[] = [];
+    for (const [at, name] of names.entries()) leaves.push(await sendAs(name, kind, at));
+    if (inFlight !== null) await untilInFlight(cluster, inFlight + names.length);
+    // The balancer takes a close for a client that has left only when it comes late, and a while after it has come.
     await sleep(500);
     for (const leave of leaves) leave();
     await sleep(500);
-    const leave = await sendAs(`${prefix}stays`, kind, 0);
     await resume();
-    const seenNow = async (): Promise<string[]> =>
-      (JSON.parse(await get('/')) as { seen: string[] }).seen.flatMap((name) => name.split(prefix)[1] ?? []);
-    await waitUntil(async () => (await seenNow()).includes('stays'), { what: 'the request of the client that stays' });
-    leave();
+    const ownOf = async (list: 'seen' | 'bodies'): Promise<string[]> =>
+      (JSON.parse(await get('/')) as Record<typeof list, string[]>)[list].filter((name) => name.startsWith(prefix));
+    await waitUntil(async () => (await ownOf('seen')).length >= names.length, { what: 'the app to have all requests' });
     await untilInFlight(cluster, 0);
-    return seenNow();
+    expect(await ownOf('seen')).toEqual(names);
+    if (kind.body !== undefined)
+      expect((await ownOf('bodies')).sort()).toEqual(names.map((name) => `${name} ${kind.body?.length}`).sort());
+    expect(await readMetric(cluster, 'limpet_dropped_writes_total')).toBe(0);
   }
 
   describe.each(Object.entries(kinds).filter(([, { lines }]) => send !== overHttp2 || lines === undefined))(
-    '%s is not run if its client has left',
+    '%s runs in its turn although its client has left',
     (_, kind) => {
-      test('while the app was blocked', async () => {
-        expect(await leaveUntil(kind, await block(cluster, get))).toEqual(['stays']);
-      });
+      test('while the app was blocked', async () => leaveUntil(kind, await block(cluster, get), 1));
 
       test('while the app started again', async () => {
         const hold = join(cluster.folder, 'hold');
         writeFileSync(hold, '');
         await cluster.kill('n1');
-        expect(await leaveUntil(kind, () => rmSync(hold))).toEqual(['stays']);
+        await waitUntil(async () => (await cluster.status()).nodes[0]?.health !== 'alive', { what: 'the death' });
+        await leaveUntil(kind, () => rmSync(hold), null);
         await cluster.settled();
       });
     },

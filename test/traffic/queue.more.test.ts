@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, fetchOnce } from '../support/client.ts';
@@ -25,21 +24,22 @@ test('holds no long poll back, however many there are', async () => {
   await untilInFlight(cluster, 0);
 });
 
-test('runs no request whose client has left, whether it was in the queue or in a socket of the worker, but runs a beacon', async () => {
+test('runs all requests that have come during a block in their order, whether their clients have left or not', async () => {
   const user = new Client(cluster.url);
-  await Promise.all(times(20, () => fetchOnce(`${cluster.url}/page?ms=1`)));
+  // Leaves several connections to the worker, which it reads in an order of its own.
+  await Promise.all(times(20, () => fetchOnce(`${cluster.url}/wait?ms=100`)));
   const unblock = await block(cluster, (path) => user.get(path));
-  (await send('POST /?name=beacon1')).destroy();
-  const leaving = await Promise.all(times(300, (at) => send(`${at % 2 === 0 ? 'GET' : 'POST'} /?name=gone${at}`)));
-  (await send('POST /?name=beacon2')).destroy();
-  await untilInFlight(cluster, 303);
-  // A client that leaves sooner counts as the sender of a beacon.
-  await sleep(300);
-  for (const socket of leaving) socket.destroy();
-  await untilInFlight(cluster, 3);
+  const names = times(300, (at) => `blocked${at}`);
+  const sockets: Socket[] = [];
+  for (const [at, name] of names.entries()) sockets.push(await send(`${at % 2 === 0 ? 'GET' : 'POST'} /?name=${name}`));
+  await untilInFlight(cluster, 301);
+  for (const socket of sockets.slice(0, 200)) socket.resetAndDestroy();
+  await fetchOnce(`${cluster.url}/health`);
   await unblock();
-  await waitUntil(async () => (await seenOf(cluster, 'beacon')).length === 2, { what: 'both beacons' });
-  expect(await seenOf(cluster, 'gone')).toEqual([]);
+  await untilInFlight(cluster, 0);
+  expect(await seenOf(cluster, 'blocked')).toEqual(names);
+  expect(cluster.events.filter(({ event }) => event === 'overload')).toEqual([]);
+  for (const socket of sockets) socket.destroy();
   user.close();
 });
 
@@ -49,8 +49,9 @@ test('does not blame the app for a short response if the client has left while i
   await waitUntil(() => existsSync(file), { what: 'the app to block' });
   await untilInFlight(cluster, 1);
   socket.resetAndDestroy();
-  await untilInFlight(cluster, 0);
+  await fetchOnce(`${cluster.url}/health`);
   writeFileSync(`${file}.end`, '');
+  await untilInFlight(cluster, 0);
   await fetchOnce(`${cluster.url}/print`);
   await waitUntil(() => cluster.output().includes('printed'), { what: "the app's later output" });
   expect(cluster.output()).not.toContain('Content-Length');
@@ -84,14 +85,14 @@ test('lets a new client, an upload and a WebSocket wait for a crowd only about o
   expect(Math.max(...waits)).toBeLessThan(6 * crowd.length);
 });
 
-test('says when an overload begins and ends, serves the newest meanwhile, and kills nobody', async () => {
+test('says when an overload begins and ends, serves the newest meanwhile, counts the writes that it drops, and kills nobody', async () => {
   const overloads = () => cluster.events.filter(({ event }) => event === 'overload');
   const waitedBefore = await readMetric(cluster, 'limpet_queue_wait_seconds_sum');
   const outputBefore = cluster.output().length;
   const waiting = new Set<Socket>();
   const served: number[] = [];
   const click = async (at: number): Promise<void> => {
-    const socket = await send('GET /page?ms=20', `user=${at}`);
+    const socket = await send(at % 10 === 0 ? `POST /?name=write${at}` : 'GET /page?ms=20', `user=${at}`);
     waiting.add(socket);
     socket.once('data', () => served.push(at) && socket.destroy());
     socket.once('close', () => waiting.delete(socket));
@@ -103,6 +104,9 @@ test('says when an overload begins and ends, serves the newest meanwhile, and ki
     await waitUntil(() => overloads().at(-1)?.change === 'began', { what: 'the overload to be reported' });
     expect((await fetchOnce(`${cluster.url}/health`)).status).toBe(200);
     // In order of arrival, a click would be served about 200 clicks later, or never.
+    await waitUntil(async () => (await readMetric(cluster, 'limpet_dropped_writes_total')) > 1, {
+      what: 'dropped writes',
+    });
     await waitUntil(() => waiting.size > 80 && served.some((at) => at > clicks - 60), {
       what: 'a new click to overtake',
     });
@@ -111,6 +115,13 @@ test('says when an overload begins and ends, serves the newest meanwhile, and ki
   }
   await waitUntil(() => waiting.size === 0 && overloads().at(-1)?.change === 'ended', { what: 'the overload to end' });
   expect(overloads().slice(-2)).toMatchObject([{ change: 'began', nodes: ['n1'] }, { change: 'ended' }]);
+  await untilInFlight(cluster, 0);
+  const written = (await seenOf(cluster, 'write')).map((name) => Number(name.slice('write'.length)));
+  const dropped = await readMetric(cluster, 'limpet_dropped_writes_total');
+  expect(written).toEqual([...written].sort((a, b) => a - b));
+  expect(written.length + dropped).toBe(Math.ceil(clicks / 10));
+  const told = overloads().map(({ message }) => Number(/(\d+) writes? w/.exec(String(message))?.[1] ?? 0));
+  expect(told.reduce((sum, count) => sum + count)).toBe(dropped);
   expect(await readMetric(cluster, 'limpet_queue_wait_seconds_sum')).toBeGreaterThan(waitedBefore + 1);
   expect(cluster.output().slice(outputBefore)).not.toMatch(/Content-Length|hanging|died/);
 });
@@ -134,6 +145,24 @@ test('sends the POSTs that have waited for a killed worker to its buddy, whateve
   const counts = (await posts).map((response) => response.json());
   expect(counts.map(({ count }) => Number(count)).sort((a, b) => a - b)).toEqual(times(10, (at) => at + 2));
   expect(counts.map((one) => one.node)).not.toContain(node);
+  user.close();
+});
+
+test("runs a session's writes at the buddy in their order, although their clients have left before the takeover", async () => {
+  const pair = await startCluster({ app, nodes: 2 });
+  const user = new Client(pair.url);
+  const node = String((await user.post('/count')).json().node);
+  await block(pair, (path) => user.get(path).catch(() => {}));
+  const names = times(8, (at) => `save${at}`);
+  const sockets: Socket[] = [];
+  for (const name of names) sockets.push(await sendAlone(pair, `POST /count?name=${name}`, user.cookieHeader));
+  await untilInFlight(pair, 1 + names.length);
+  for (const socket of sockets) socket.resetAndDestroy();
+  await pair.kill(node);
+  await waitUntil(async () => ((await user.get('/')).json().seen as string[]).length >= names.length, {
+    what: 'the writes',
+  });
+  expect((await user.get('/')).json().seen).toEqual(names);
   user.close();
 });
 

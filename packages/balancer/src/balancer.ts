@@ -48,6 +48,7 @@ import { ClientRefusals, createLog, type Logger, logException } from './log/log.
 import { Pools } from './pools/pools.ts';
 import { probe } from './proxy/internal-request.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
+import { LatestWrites } from './rules/latest-writes.ts';
 import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
 import { AccessLog } from './telemetry/access-log.ts';
 import { Traffic, UserLoads } from './telemetry/traffic.ts';
@@ -123,6 +124,7 @@ export class Balancer {
       cluster: this.#cluster,
       upstreams: this.#upstreams,
       suspects: new CrashSuspects(),
+      latestWrites: new LatestWrites(),
       quarantine: new CrashQuarantine(),
       sessions: new SessionRequests(),
       retries: new RetryBudget(),
@@ -402,7 +404,7 @@ export class Balancer {
   }
 
   #reportTraffic(): void {
-    const nodes = this.#context.traffic.read(this.#upstreams.loads);
+    const nodes = this.#context.traffic.read(this.#upstreams.takeLoads());
     this.#report({
       kind: 'traffic',
       use: this.#use(),

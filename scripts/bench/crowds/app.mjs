@@ -5,7 +5,7 @@ import { WebSocketServer } from 'ws';
 
 const app = express();
 app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID' }));
-app.get('/page', ({ query }, res) => {
+app.all('/page', ({ query }, res) => {
   const render = () => {
     for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );
     res.send('page');

@@ -1,7 +1,9 @@
-// Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<a built clone> adds that version of Limpet, and SIDES selects by name.
+// Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<a built clone> adds that version of Limpet, SIDES selects by name,
+// and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
+import { copyOtherBuilds, isSelected } from '../loops.mjs';
 import { startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
-import { copyBuild, forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
+import { forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
 
@@ -13,17 +15,16 @@ async function startProxy(name, tls, starting) {
 
 const flagsOf = ({ tls, lane }) => [...(tls ? tlsFlags : []), ...(lane ? ['--lane', lane] : [])];
 
-const { BEFORE, SIDES } = process.env;
-const all = {
+const listSides = () => ({
   Limpet: (site) => startLimpet({}, { file, flags: flagsOf(site) }),
-  ...(BEFORE && {
-    'Limpet before': (site) => startLimpet({}, { build: copyBuild(BEFORE, file), flags: flagsOf(site) }),
-  }),
+  ...Object.fromEntries(
+    copyOtherBuilds(file).map(([name, build]) => [name, (site) => startLimpet({}, { build, flags: flagsOf(site) })]),
+  ),
   nginx: ({ tls }) => startProxy('nginx', tls, startNginx(tls, { file })),
   // It has no proxy that could end TLS.
   'node:cluster': ({ tls }) => (tls ? null : forkNodeCluster({}, file)),
   HAProxy: ({ tls }) => startProxy('haproxy', tls, startQueueingHaproxy(tls, { file })),
-};
+});
 
 /**
  * Calls `measure` with the URL of each side, freshly started. Returns a row of the name and the result for each. `site` may ask for `tls`,
@@ -31,8 +32,8 @@ const all = {
  */
 export async function measureSides(measure, site = {}) {
   const rows = [];
-  for (const [name, start] of Object.entries(all)) {
-    if (SIDES !== undefined && !SIDES.split(',').includes(name)) continue;
+  const sides = Object.entries(listSides()).filter(([name]) => isSelected(name));
+  for (const [name, start] of Array.from({ length: Number(process.env.ROUNDS ?? 1) }, () => sides).flat()) {
     const side = await start(site);
     if (side === null) continue;
     try {

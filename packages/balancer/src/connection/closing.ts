@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterInput } from '@limpet/transport';
 import { idleSlackMs, lingerMs } from '../limits/limits.ts';
+import { runGuarded } from './exceptions.ts';
 
 /** The socket under a TLS socket, which Node does not document, or else the socket itself. */
 export const tcpSocketOf = (socket: Socket): Socket => (socket as { _parent?: Socket | null })._parent ?? socket;
@@ -31,33 +32,48 @@ export function resetConnection(socket: Socket): void {
 }
 
 /** A client that still listens ends its half right behind its request. One that does so later than this has most likely left. */
-export const promptMs = 250;
+const promptMs = 250;
 
-const halfCloses = new WeakMap<object, 'prompt' | 'late'>();
+const hungUp = new WeakSet<object>();
 
-/** When the client ended its half of the connection, if it did so during a request. */
-export const halfCloseOf = (connection: object | undefined): 'prompt' | 'late' | undefined =>
-  connection && halfCloses.get(connection);
+/** Whether the client has ended its half of the connection and counts as gone. A response that still comes is sent to it. */
+export const hasHungUp = (connection: object | undefined): boolean =>
+  connection !== undefined && hungUp.has(connection);
 
-/**
- * Handles a client that half-closes during its response. Some still listen (`nc`), most have left, and TCP does not show which. So the
- * connection stays open only while data is written to it often enough; a write to a client that has left fails. `receivedMs`: when its
- * request was complete. `status`: 0 until the response begins.
- */
-export function serveHalfClosed(socket: Socket, receivedMs: number, status: number): void {
-  const isPrompt = status === 0 && performance.now() - receivedMs <= promptMs;
-  halfCloses.set(socket, isPrompt ? 'prompt' : 'late');
-  closeWhenQuiet(socket, isPrompt ? lingerMs : promptMs);
+/** The response that a half-closed connection waits for. `status` is 0 until it begins. */
+interface AwaitedResponse {
+  readonly status: number;
+  readonly listener: { clientLeft(): void } | null;
 }
 
-/** Closes a half-closed connection once nothing has been written to it for `quietMs`. */
-export function closeWhenQuiet(socket: Socket, quietMs = lingerMs): void {
+/**
+ * Handles a client that half-closes during its response. Some still listen (`nc`), most have left, and TCP does not show which. So the app
+ * is told only after a silence, and the connection stays open only while data is written to it often enough; a write to a client that has
+ * left fails. `receivedMs`: when its request was complete. `running` gives the present response, because requests may be pipelined.
+ */
+export function serveHalfClosed(socket: Socket, receivedMs: number, running: () => AwaitedResponse): void {
+  const isPrompt = running().status === 0 && performance.now() - receivedMs <= promptMs;
+  const onQuiet = (): void => {
+    const { status, listener } = running();
+    if (status !== 0) return void socket.destroy();
+    whenQuiet(socket, lingerMs, onQuiet);
+    if (hungUp.has(socket)) return;
+    hungUp.add(socket);
+    runGuarded(socket, () => listener?.clientLeft());
+  };
+  whenQuiet(socket, isPrompt ? lingerMs : promptMs, onQuiet);
+}
+
+/** Closes a half-closed connection once nothing has been written to it for `lingerMs`. */
+export const closeWhenQuiet = (socket: Socket): void => whenQuiet(socket, lingerMs, () => socket.destroy());
+
+function whenQuiet(socket: Socket, quietMs: number, act: () => void): void {
   const { bytesWritten } = socket;
   setTimeout(() => {
     if (socket.destroyed) return;
-    if (socket.bytesWritten !== bytesWritten) closeWhenQuiet(socket, quietMs);
-    else if (socket.writableLength > 0 && quietMs < lingerMs) closeWhenQuiet(socket);
-    else socket.destroy();
+    if (socket.bytesWritten !== bytesWritten) whenQuiet(socket, quietMs, act);
+    else if (socket.writableLength > 0 && quietMs < lingerMs) whenQuiet(socket, lingerMs, act);
+    else act();
   }, quietMs).unref();
 }
 

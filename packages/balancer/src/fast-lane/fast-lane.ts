@@ -204,7 +204,7 @@ class ClientConnection {
       // The response is written, and waits only for the client to take it.
       const isWaiting = this.#plain === null && !response.isLast;
       response.isLast = true;
-      serveHalfClosed(this.#socket, this.#beganMs, response.status);
+      serveHalfClosed(this.#socket, this.#beganMs, () => this.#response ?? response);
       if (!isWaiting) return;
       this.#afterSent = 'linger';
       this.#writer.whenSent(this.#onSent);

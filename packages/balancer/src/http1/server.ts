@@ -137,7 +137,7 @@ export function createHttp1Server(
 
 function onEnd(this: Socket): void {
   const last = lastPipelined(this);
-  if (last?.running.response.closed === false) serveHalfClosed(this, last.receivedMs, last.down.status);
+  if (last?.running.response.closed === false) serveHalfClosed(this, last.receivedMs, () => last.running.down);
 }
 
 /** Sets the limits that Node enforces. Changed sizes apply to new connections, changed timeouts to all. */

@@ -1,13 +1,12 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Welcome } from '@limpet/config';
 import { defaultConfig, shareConfig } from '@limpet/config';
 import { CrashSuspects, nodeIdAt, parseRequestId, type View } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { promptMs } from '../connection/closing.ts';
 import { ClientRefusals } from '../log/log.ts';
 import type { SendToNode } from '../proxy/internal-request.ts';
 import { forwardInternalRequest, NullDownstream } from '../proxy/internal-request.ts';
 import type { NodeContext } from '../proxy/node-router.ts';
+import { LatestWrites } from '../rules/latest-writes.ts';
 import { ClusterState } from '../state/cluster-state.ts';
 import { NodeConnections } from '../upstream/upstream-connections.ts';
 import { ConnectionBudget, CrashQuarantine, RetryBudget, SessionRequests } from './concurrency.ts';
@@ -73,6 +72,7 @@ async function forward(
     upstreams: { get: () => upstream, inFlight: () => upstream.inFlight },
     refusals: new ClientRefusals({ warn: () => {} }),
     suspects: new CrashSuspects(),
+    latestWrites: new LatestWrites(),
     eventStreams: new Set(),
     quarantine: new CrashQuarantine(),
     retries: new RetryBudget(),
@@ -112,22 +112,14 @@ describe('queues of the balancer', () => {
     expect(await forward(3, { fault })).toEqual({ sent: 0, end: fault });
   });
 
-  test.each([
-    ['only what changes something', 'at once', 0, [0, 1, 1]],
-    ['nothing', 'after it has waited', promptMs + 50, [0, 0, 0]],
-  ])('sends %s when a view comes, if the client has left %s', async (_, __, waitMs, expected) => {
-    const sentOf = async (method: string): Promise<number> => {
-      const cluster = startCluster([]);
-      const client = new NullDownstream();
-      const travels = forward(0, { method, cluster, client });
-      if (waitMs > 0) await sleep(waitMs);
-      client.isGone = true;
-      client.listener?.clientLeft();
-      await sleep(promptMs + 50);
-      cluster.onMessage({ kind: 'views', views: [view], deaths: [] });
-      return (await travels).sent;
-    };
-    expect(await Promise.all(['GET', 'PUT', 'POST'].map(sentOf))).toEqual(expected);
+  test.each(['GET', 'PUT', 'POST'])('sends a %s when a view comes, although its client has left', async (method) => {
+    const cluster = startCluster([]);
+    const client = new NullDownstream();
+    const travels = forward(0, { method, cluster, client });
+    client.isGone = true;
+    client.listener?.clientLeft();
+    cluster.onMessage({ kind: 'views', views: [view], deaths: [] });
+    expect((await travels).sent).toBe(1);
   });
 
   test('lets as many requests wait for a view as fit, and refuses one more at once', async () => {

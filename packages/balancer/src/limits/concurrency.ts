@@ -173,13 +173,8 @@ export class SessionRequests {
     return countWaiting(requests) > 0 || isFull(requests, max) ? null : this.#begin(requests);
   }
 
-  /** Like `enter`, but waits in a queue. Null: its turn has not come within `ms`, its client has left, or too many wait. */
-  wait(
-    session: SessionId,
-    max: number,
-    ms: number,
-    client: { listener: { clientLeft(): void } | null },
-  ): Promise<SessionPermit | null> {
+  /** Like `enter`, but waits in a queue. Null: its turn has not come within `ms`, or too many wait. */
+  wait(session: SessionId, max: number, ms: number): Promise<SessionPermit | null> {
     const entered = this.enter(session, max);
     const requests = this.#sessions.get(session);
     if (entered !== null || requests === undefined || countWaiting(requests) >= longFactor * max)
@@ -189,7 +184,6 @@ export class SessionRequests {
     return new Promise((resolve) => {
       const end = (result: SessionPermit | null): void => {
         timer.clear();
-        client.listener = null;
         waiting.delete(admit);
         resolve(result);
       };
@@ -197,7 +191,6 @@ export class SessionRequests {
         if (!isFull(requests, max)) end(this.#begin(requests));
       };
       const timer = new InputTimeout(() => end(null), ms);
-      client.listener = { clientLeft: () => end(null) };
       waiting.add(admit);
     });
   }

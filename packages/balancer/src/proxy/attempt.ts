@@ -56,6 +56,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   #isUpstreamDead = false;
   #isDone = false;
   #isAbandoned = false;
+  #isHangingUp = false;
   #interims = 0;
   #isAdmitAwaited = false;
   #isOwnClient = false;
@@ -85,6 +86,8 @@ export class Attempt implements ResponseHandler, DownstreamListener {
         timeoutMs: body.kind === 'whole' ? limitMs : 0,
         handler: this,
       });
+      // An external upstream may not run a request whose connection closes at once, so there the attempt waits for the response.
+      if (request.hasClientLeft && !endpoint.isExternal) this.clientLeft();
     } catch (error) {
       // The head is not safe to write: nothing was sent.
       this.#finish({ kind: 'malformed', why: codeOf(error) ?? 'the request cannot be written' });
@@ -107,6 +110,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     if (this.#isAbandoned || this.#isDone) controller.abort(new Error('the attempt has ended'));
     // A worker asks for the rest of a long body with a 102, once it has admitted the request.
     else if (this.#upstream.endpoint.isExternal) this.#admit();
+    else this.#hangUp();
   }
 
   head(head: ResponseHead) {
@@ -165,16 +169,17 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   }
 
   failed(error: Error) {
-    if (this.#down.isGone || this.#isAbandoned) return this.#finish({ kind: 'gone' });
+    if (this.#isAbandoned) return this.#finish({ kind: 'gone' });
     if (this.#upload?.isTooLarge) return this.#finish({ kind: 'too-large', out: this.#isOut });
     const { body } = this.#request;
     if (this.#upload?.errored && body.kind === 'long' && body.source.stream.destroyed)
       return this.#finish({ kind: 'gone' });
-    if (codeOf(error) === timeoutError.code) return this.#finish({ kind: 'late' });
     if (this.#controller === null) return this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
     if (error === unreadError && this.#back === 'nothing') return this.#finish({ kind: 'unsent' });
     // A verdict is complete with its head, so a later error does not matter.
     if (this.#head?.verdict !== undefined) return this.end();
+    if (this.#request.hasClientLeft) return this.#finish({ kind: 'gone' });
+    if (codeOf(error) === timeoutError.code) return this.#finish({ kind: 'late' });
     if (this.#back === 'nothing' && isMalformedResponse(error))
       return this.#finish({ kind: 'malformed', why: error.message });
     this.#finish({
@@ -248,18 +253,30 @@ export class Attempt implements ResponseHandler, DownstreamListener {
   }
 
   /**
-   * Closes the upstream's connection, which is how an app learns that its client has left. Two kinds of request go on until their response
-   * begins: a beacon that is not sent yet, and one that has been sent and whose response is stored for its Idempotency-Key.
+   * Passes the client's close on, which is how an app learns that its client has left. A request that has arrived whole is sent first. One
+   * whose response is stored for its Idempotency-Key goes on until that response begins.
    */
   clientLeft(): void {
-    this.#request.clientLeft();
-    const { head, keyed, session, isBeacon } = this.#request;
-    const isUploading = this.#upload !== null && !this.#upload.readableEnded;
-    const isStored = !isSafe(head.method) && keyed !== null && session !== null && !this.#upstream.endpoint.isExternal;
-    const isWanted = !isUploading && (this.#controller === null ? isBeacon : isStored);
-    if (!isWanted || (this.#head !== null && !this.#isBuffered)) this.#abandon();
+    const { head, keyed, session, body } = this.#request;
+    const { isExternal } = this.#upstream.endpoint;
+    const isStored = !isSafe(head.method) && keyed !== null && session !== null && !isExternal;
+    if (body.kind === 'long' && !body.source.isWhole) this.#abandon();
+    else if (this.#head === null) {
+      if (!isExternal) this.#isHangingUp = !isStored;
+      else if (isSafe(head.method) || (this.#controller !== null && this.#upload?.readableEnded !== false))
+        this.#abandon();
+      this.#hangUp();
+    } else if (!isStored || !this.#isBuffered) this.#abandon();
     // The rest of a small response usually follows at once, and the connection can then be used again.
-    else if (this.#head !== null) this.#timer ??= new InputTimeout(() => this.#abandon(), unreadMs);
+    else this.#timer ??= new InputTimeout(() => this.#abandon(), unreadMs);
+  }
+
+  /** Half-closes the worker's connection behind the request. The worker can still refuse the request, which is then sent elsewhere. */
+  #hangUp(): void {
+    if (!this.#isHangingUp || this.#controller === null) return;
+    if (this.#upload?.readableEnded === false) this.#upload.once('end', () => this.#hangUp());
+    // The last bytes are written later in this turn.
+    else setImmediate(() => this.#isDone || this.#controller?.hangUp?.());
   }
 
   #abandon(): void {
@@ -279,7 +296,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     this.#isUpstreamDead = true;
     if (this.#controller === null) this.#finish({ kind: 'unsent' });
     else if (this.#back !== 'nothing') this.#controller.resume();
-    else if (!this.#controller.provesUnread || isSafe(this.#request.head.method))
+    else if (!this.#controller.provesUnread || (isSafe(this.#request.head.method) && !this.#isHangingUp))
       this.#controller.abort(new Error('the worker died'));
   }
 

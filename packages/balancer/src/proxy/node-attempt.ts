@@ -1,9 +1,8 @@
 import { isIdempotent } from '@limpet/core';
-import { halfCloseOf } from '../connection/closing.ts';
 import { runGuarded } from '../connection/exceptions.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { ConnectionPool } from '../upstream/connection-pool.ts';
-import { type QueuedAttempt, QueueTicket } from '../upstream/node-queue.ts';
+import { ConnectionPool, type ExchangeController } from '../upstream/connection-pool.ts';
+import { type QueuedAttempt, QueueTicket, type TurnAwayReason } from '../upstream/node-queue.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt, responseLimitMs } from './attempt.ts';
 import type { ProxyRequest } from './request.ts';
@@ -20,7 +19,6 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   readonly #node: NodeConnections;
   readonly #lastLines: string;
   readonly #ticket: QueueTicket;
-  #hasHead = false;
 
   constructor(request: ProxyRequest, node: NodeConnections, lastLines: string) {
     super(request, node);
@@ -28,60 +26,49 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     this.#node = node;
     this.#lastLines = lastLines;
     const usesPool = request.upgrade === null && node.clientFor(request, false) instanceof ConnectionPool;
-    this.#ticket = new QueueTicket(this, usesPool, queueLimitMs(request));
+    this.#ticket = new QueueTicket(this, request, usesPool, queueLimitMs(request));
   }
 
   /** Sends the request, now or when its turn has come. */
   enqueue(): void {
-    this.#node.queue.enter(this.#ticket, this.#request);
+    this.#node.queue.enter(this.#ticket);
     if (this.#ticket.waiter === null) return;
     this.#request.down.listener = this;
     this.#node.attempts.enter(this);
   }
 
-  begin(waitedMs: number): void {
+  begin(waitedMs: number, orderLine: string): void {
     const request = this.#request;
     request.attempts.countQueued(waitedMs);
     if (request.attempts.prior !== null) request.chargeWait(waitedMs);
-    if (this.#ticket.hasWaited) runGuarded(this, () => this.#beginLate());
-    else this.send(request.head, this.#lastLines);
+    const lastLines = this.#lastLines + orderLine;
+    if (this.#ticket.hasWaited) {
+      this.#node.attempts.leave(this);
+      runGuarded(this, () => this.send(request.head, lastLines));
+    } else this.send(request.head, lastLines);
   }
 
-  #beginLate(): void {
-    const { down, head } = this.#request;
-    this.#node.attempts.leave(this);
-    // The connection of such a client would be closed in a moment, and the app would have worked for nobody.
-    if (halfCloseOf(down.connection) !== 'late') this.send(head, this.#lastLines);
-    else {
-      this.#node.queue.countGivenUp(this.#ticket);
-      this.destroy();
-    }
+  turnAway(why: TurnAwayReason): void {
+    this.endUnsent(why === 'dropped' ? { kind: why } : { kind: 'unqueued', isLate: why === 'late' });
   }
 
-  turnAway(isLate: boolean): void {
-    this.endUnsent({ kind: 'unqueued', isLate });
+  override started(controller: ExchangeController): void {
+    this.#node.queue.markWritten(this.#ticket);
+    super.started(controller);
   }
 
   override head(head: ResponseHead): void {
-    this.#hasHead = true;
     this.#node.queue.countResponse();
     this.#node.queue.leave(this.#ticket);
     super.head(head);
   }
 
-  /** A request that the app has not seen leaves the queue, or the worker finds its connection closed. A beacon still runs. */
+  /** A request that has arrived whole keeps its place in the queue. */
   override clientLeft(): void {
-    const { queue } = this.#node;
-    const isQueued = this.#ticket.waiter !== null;
-    this.#request.clientLeft();
-    if (this.#hasHead) super.clientLeft();
-    else if (this.#request.isBeacon) {
-      if (!isQueued) queue.afterRead(() => runGuarded(this, () => this.#hasHead || super.clientLeft()));
-    } else {
-      queue.countGivenUp(this.#ticket);
-      if (isQueued) this.endUnsent({ kind: 'gone' });
-      else super.clientLeft();
-    }
+    const { body } = this.#request;
+    if (this.#ticket.waiter !== null && body.kind === 'long' && !body.source.isWhole) this.endUnsent({ kind: 'gone' });
+    else if (this.#ticket.waiter === null) super.clientLeft();
+    this.#node.queue.clientLeft(this.#ticket);
   }
 
   protected override detach(): void {

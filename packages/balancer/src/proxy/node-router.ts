@@ -7,6 +7,7 @@ import {
   decideSuspicion,
   implicatesRequest,
   isIdempotent,
+  isSafe,
   isStoreRejection,
   logKeptMs,
   type Member,
@@ -21,12 +22,14 @@ import {
 } from '@limpet/core';
 import { processPace } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
+import { clientAddressOf } from '../http/forwarded.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { type CrashQuarantine, holdPermit, isLocalExhaustion, type SessionRequests } from '../limits/concurrency.ts';
 import { deathProofMs, quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
 import { warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
-import { decideRoute, type RoutingTable } from '../rules/route.ts';
+import type { LatestWrites, PendingWrite } from '../rules/latest-writes.ts';
+import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
 import { decideCaching } from '../rules/version-caching.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { recordCrash, requesterOf, routeHashOf } from './crash-evidence.ts';
@@ -45,6 +48,7 @@ export interface NodeContext extends MoveContext {
   readonly quarantine: CrashQuarantine;
   /** Limits the concurrent requests of each session. */
   readonly sessions: SessionRequests;
+  readonly latestWrites: LatestWrites<NodeId>;
   /** Tells the supervisor that a connection to this node broke. */
   readonly reportReset: (to: NodeConnections) => void;
 }
@@ -54,6 +58,7 @@ const noAddresses: readonly string[] = [];
 
 /** Chooses among the app's nodes for one request, and decides on retries (contributing/design.md). */
 export class NodeRouter implements Router {
+  readonly dropsLeftReads = false;
   chosen = '';
   readonly #context: NodeContext;
   readonly #request: ProxyRequest;
@@ -64,6 +69,8 @@ export class NodeRouter implements Router {
   /** The node of the present attempt, and the view by which it was chosen. */
   #upstream: NodeConnections | null = null;
   #view: View | null = null;
+  /** The present attempt, if it is a write without a session. */
+  #write: PendingWrite<NodeId> | null = null;
   #retryDelay: RetryDelay | null = null;
   /** Workers that died while they ran this request. */
   #deaths = 0;
@@ -168,6 +175,8 @@ export class NodeRouter implements Router {
   release(): void {
     if (this.#upstream !== null) this.#upstream.inFlight -= 1;
     this.#upstream = null;
+    if (this.#write !== null) this.#context.latestWrites.end(clientAddressOf(this.#request.head), this.#write);
+    this.#write = null;
   }
 
   close(): void {
@@ -183,12 +192,12 @@ export class NodeRouter implements Router {
 
   /** The session has as many concurrent requests as it may. */
   async #awaitSession(session: SessionId): Promise<FinalResult | null> {
-    const { settings, waitLeftMs, down } = this.#request;
-    const waiting = this.#context.sessions.wait(session, settings.clientLimits.sessionRequests, waitLeftMs, down);
+    const { settings, waitLeftMs } = this.#request;
+    const waiting = this.#context.sessions.wait(session, settings.clientLimits.sessionRequests, waitLeftMs);
     this.#request.sessionPermit = await this.#request.waitFor(waiting);
     if (this.#request.sessionPermit !== null) return this.#checkSuspicion();
     this.#context.refusals.record('sessionRequests');
-    return down.isGone ? { kind: 'done' } : this.#request.giveUp('LIMPET_SESSION_BUSY');
+    return this.#request.giveUp('LIMPET_SESSION_BUSY');
   }
 
   #checkSuspicion(): ForwardStep {
@@ -263,7 +272,7 @@ export class NodeRouter implements Router {
 
   #chooseNow(): FinalResult | null {
     const { table } = this.#context.cluster;
-    const { session, cache } = this.#request;
+    const { session, cache, head } = this.#request;
     const member = table && (session === null ? this.#pickWithoutSession(table) : cache.primaryOf(session, table));
     if (table === null || member === null) return this.#request.giveUp('LIMPET_NO_NODE');
     const upstream = this.#context.upstreams.get(member);
@@ -273,6 +282,10 @@ export class NodeRouter implements Router {
     this.#upstream = upstream;
     this.#view = table.view;
     this.chosen = member.id;
+    if (session === null && !isSafe(head.method)) {
+      this.#write = { node: member.id, sinceMs: performance.now() };
+      this.#context.latestWrites.begin(clientAddressOf(head), this.#write);
+    }
     return null;
   }
 
@@ -281,7 +294,9 @@ export class NodeRouter implements Router {
     if (lookupVersionSlot === null) {
       const signedIn = this.#findSignedIn(table.view);
       const known = this.#affinityRequest?.choose(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
-      if (known !== null) return known;
+      const isBound = this.#isPinned || signedIn.length > 0;
+      const chosen = (isBound ? null : this.#findEarlierWrite(table)) ?? known;
+      if (chosen !== null) return chosen;
     }
     const draws: [number, number] = [Math.random(), Math.random()];
     const newClient = {
@@ -290,6 +305,16 @@ export class NodeRouter implements Router {
     };
     const route = decideRoute(table, null, this.#context.upstreams.inFlight, draws, newClient);
     return route.kind === 'none' ? null : route.member;
+  }
+
+  /** The member at which an earlier write of this client still waits, if this request is a write too and may go there. */
+  #findEarlierWrite(table: RoutingTable): Member | null {
+    const { head, assignment } = this.#request;
+    if (isSafe(head.method)) return null;
+    const node = this.#context.latestWrites.nodeToFollow(clientAddressOf(head), performance.now());
+    const mayFollow =
+      node !== null && node !== this.#avoid && openTo(table, assignment?.versionSlot ?? null).includes(node);
+    return mayFollow ? (table.view.members[node] ?? null) : null;
   }
 
   /** The members at which the client has authenticated its connection (NTLM, Negotiate). */

@@ -44,6 +44,7 @@ const outsideMapping: FinalResult = {
 
 /** Chooses among the external upstreams of a pool for one request, and decides on retries. */
 export class PoolRouter implements Router {
+  readonly dropsLeftReads = true;
   chosen = '';
   readonly #context: PoolContext;
   readonly #pool: ServedPool;

@@ -12,9 +12,9 @@ import { assert, internalHeaders, isReplayable, isSafe, Memo, parseIdempotencyDi
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { ByteRange, ByteSource } from '../connection/bytes.ts';
-import { halfCloseOf, promptMs } from '../connection/closing.ts';
+import { hasHungUp } from '../connection/closing.ts';
 import { exceptions } from '../connection/exceptions.ts';
-import type { Downstream, DownstreamListener } from '../http/downstream.ts';
+import type { Downstream } from '../http/downstream.ts';
 import { sendInPieces, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestBody } from '../http/request-body.ts';
@@ -40,6 +40,8 @@ export type ForwardStep = FinalResult | null | Promise<FinalResult | null>;
 
 /** What differs between the app's nodes (node-router.ts) and a pool of external upstreams (pool-router.ts). One for each request. */
 export interface Router {
+  /** True: a request that changes nothing is not sent once its client has left. */
+  readonly dropsLeftReads: boolean;
   /** Called once, before the first attempt. */
   admit(): ForwardStep;
   /** Chooses the upstream of the next attempt, and counts the request there until `release`. */
@@ -84,6 +86,7 @@ export interface Upgrade {
 export type OnRequestEnd = (request: ProxyRequest, end: FinalResult) => void;
 
 const done: FinalResult = { kind: 'done' };
+const cut: FinalResult = { kind: 'cut' };
 
 /**
  * One request from its parsed head to its response, in either lane and to any kind of upstream. `forward` runs the retry loop. Callbacks
@@ -98,7 +101,7 @@ const done: FinalResult = { kind: 'done' };
  *
  * Each step may wait, or end the request with an error page. `#advance` takes its result and begins the next step.
  */
-export class ProxyRequest implements DownstreamListener {
+export class ProxyRequest {
   idBytes = newRequestId();
   head: RequestHead;
   readonly body: RequestBody;
@@ -120,8 +123,13 @@ export class ProxyRequest implements DownstreamListener {
   upgrade: Upgrade | null = null;
   /** Counts it among the concurrent requests of its session. */
   sessionPermit: SessionPermit | null = null;
+  /** It has waited before its present attempt, as for a start or a view. */
+  hasWaited = false;
+  /** A write that has not run, and whose client has left before it could be told so. */
+  isDroppedWrite = false;
 
   readonly attempts = new AttemptHistory();
+  readonly receivedMs = performance.now();
 
   readonly #services: RequestServices;
   readonly #onEnd: OnRequestEnd;
@@ -134,8 +142,6 @@ export class ProxyRequest implements DownstreamListener {
   #router: Router | null = null;
   #releaseRetry: (() => void) | null = null;
   #isEventStream = false;
-  readonly #receivedMs = performance.now();
-  #leftAtMs: number | null = null;
 
   constructor(
     services: RequestServices,
@@ -180,15 +186,20 @@ export class ProxyRequest implements DownstreamListener {
     return this.#sessions.length > 1;
   }
 
-  clientLeft(): void {
-    this.#leftAtMs ??= performance.now();
+  get hasClientLeft(): boolean {
+    return this.down.isGone || hasHungUp(this.down.connection);
   }
 
-  /** For a request whose client has left: it changes something, and the client has not waited for a response at all. So it is still sent. */
-  get isBeacon(): boolean {
-    if (isSafe(this.head.method)) return false;
-    const waitedMs = (this.#leftAtMs ?? performance.now()) - this.#receivedMs;
-    return waitedMs <= promptMs || halfCloseOf(this.down.connection) === 'prompt';
+  /** As under plain Node, a request that has arrived whole runs once, whether its client still listens or not. */
+  get #runsWithoutClient(): boolean {
+    const { body, attempts, head } = this;
+    const isWhole = body.kind === 'whole' || body.source.isWhole;
+    return isWhole && attempts.prior === null && !(this.router.dropsLeftReads && isSafe(head.method));
+  }
+
+  /** The end of a request whose client has left. The connection of one that has only hung up is still open. */
+  get #withoutResponse(): FinalResult {
+    return this.hasClientLeft && !this.down.isGone ? cut : done;
   }
 
   /** Goes on to the next session id of the request: one that has ended must not hide one that is alive. */
@@ -232,13 +243,13 @@ export class ProxyRequest implements DownstreamListener {
     if (this.#state === 'ended') return;
     if (step instanceof Promise) this.#await(step);
     else if (step !== null) this.end(step);
-    else if (this.down.isGone && !this.isBeacon) this.end(done);
+    else if (this.hasClientLeft && !this.#runsWithoutClient) this.end(this.#withoutResponse);
     else if (this.#state === 'choosing') this.#send();
     else this.#choose();
   }
 
   #await(step: Promise<FinalResult | null>): void {
-    this.down.listener ??= this;
+    this.hasWaited = true;
     step.then((end) => this.#advance(end)).catch((error: unknown) => this.#fail(error));
   }
 
@@ -274,11 +285,14 @@ export class ProxyRequest implements DownstreamListener {
         this.router.served();
         return done;
       case 'gone':
-        return done;
+        return this.#withoutResponse;
+      case 'dropped':
+        this.isDroppedWrite = !isSafe(this.head.method);
+        return this.#withoutResponse;
       case 'too-large':
         this.#services.refusals.record('bodyBytes');
         // The app has received a part of the body, and may have acted on it.
-        return result.out ? { kind: 'cut' } : { kind: 'page', code: 'LIMPET_BODY_TOO_LARGE', outcome: 'unknown' };
+        return result.out ? cut : { kind: 'page', code: 'LIMPET_BODY_TOO_LARGE', outcome: 'unknown' };
       case 'malformed': {
         const about = { request: this.id, node: this.attempts.node, why: result.why };
         warnRateLimited(this.#services.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
@@ -291,6 +305,7 @@ export class ProxyRequest implements DownstreamListener {
       case 'late':
         this.attempts.countRun();
     }
+    this.hasWaited = true;
     return this.router.failed(result);
   }
 
@@ -317,6 +332,7 @@ export class ProxyRequest implements DownstreamListener {
       else down.whole(end.head, end.body);
     } else if (end.kind === 'page') {
       const page = renderPage(end.code, { ...end, accept: head.accept, sitePages: this.settings.sitePages });
+      this.isDroppedWrite = end.outcome === 'not-executed' && this.hasClientLeft && !isSafe(head.method);
       if (page.status === 502) this.#logBadGateway(end.outcome);
       sendPage(down, page, head.method === 'HEAD');
     } else if (end.kind === 'cut') down.cut();

@@ -31,11 +31,16 @@ export type AttemptResult =
   | { readonly kind: 'malformed'; readonly why: string; readonly limit?: 'answerHeadBytes' }
   /** A streamed body exceeded the limit. `out`: part of the response was already sent. */
   | { readonly kind: 'too-large'; readonly out: boolean }
+  /** The request has left the queue of an overloaded node without being sent, because its client had left. */
+  | { readonly kind: 'dropped' }
   /** The client left or aborted its body. */
   | { readonly kind: 'gone' };
 
 /** The attempts that brought no response of the app. What follows depends on the kind of upstream. */
-export type FailedAttempt = Exclude<AttemptResult, { readonly kind: 'buffered' | 'relayed' | 'gone' | 'too-large' }>;
+export type FailedAttempt = Exclude<
+  AttemptResult,
+  { readonly kind: 'buffered' | 'relayed' | 'gone' | 'dropped' | 'too-large' }
+>;
 
 /** How a request ends: with a buffered response, an error page, an aborted connection, or nothing left to send. */
 export type FinalResult =

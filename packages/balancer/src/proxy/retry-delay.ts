@@ -58,6 +58,8 @@ export class RetryDelay {
       default:
         unreachable(wait);
     }
+    // A random pause would change the order of a client's requests, and a new view is reason enough for another attempt.
+    if (this.#cluster.view !== routed) return true;
     await this.#request.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
     return true;
   }

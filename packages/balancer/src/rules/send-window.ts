@@ -9,14 +9,11 @@ export class Batch {
 const sizeMin = 2;
 /** Half of the backlog of Node's servers, so that a whole window of new connections fits into it. */
 const sizeMax = 256;
-/** The window holds as many requests as the worker reads in this time. */
-const spanMs = 75;
 /**
- * Up to `sizeUsual` requests, it holds what the worker reads in this longer time. So a worker whose turns are long for another reason, such
- * as a background job, still gets many requests in each turn. It sends its next heartbeat well before it becomes suspect.
+ * In an overload the window holds as many requests as the worker reads in this time, so that they are served before their clients give up.
+ * A ping takes up to three turns, so a background job with turns of a third of this does not narrow the window.
  */
-const longSpanMs = 400;
-const sizeUsual = 64;
+const spanMs = 1_000;
 
 /**
  * Limits the requests that lie unread in a worker's sockets, where their order is the kernel's. A request counts as read when its response
@@ -24,7 +21,7 @@ const sizeUsual = 64;
  * loop makes requests wait.
  */
 export class SendWindow {
-  #size = sizeUsual;
+  #size = sizeMax;
   #open = new Batch();
   /** The batch before the running ping. Null if there is no such ping. */
   #pinged: Batch | null = null;
@@ -77,15 +74,11 @@ export class SendWindow {
     this.#read = 0;
   }
 
-  /** Fits the window to the rate at which the worker has read requests. */
-  endPing(nowMs: number): void {
-    const tookMs = Math.max(1, nowMs - this.#pingedAtMs);
-    const perMs = (this.#read + (this.#pinged?.unread ?? 0)) / tookMs;
-    const fitting = Math.round(Math.max(perMs * spanMs, Math.min(perMs * longSpanMs, sizeUsual)));
-    // A quick reply with few requests shows a lack of requests, and no limit of the worker.
-    this.#size = clamp(tookMs <= spanMs ? Math.max(this.#size, fitting) : fitting, sizeMin, sizeMax);
+  /** Only an overload narrows the window, because a slow ping does not show whether the requests or a job have taken the time. */
+  endPing(nowMs: number, isOverloaded: boolean): void {
+    const read = this.#read + (this.#pinged?.unread ?? 0);
+    const fitting = Math.round((read * spanMs) / Math.max(1, nowMs - this.#pingedAtMs));
+    this.#size = isOverloaded ? Math.min(sizeMax, Math.max(sizeMin, fitting)) : sizeMax;
     this.#pinged = null;
   }
 }
-
-const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));

@@ -1,4 +1,4 @@
-import type { AffinityRequest, RequestId, SessionId } from '@limpet/core';
+import type { AffinityRequest, PriorResponse, RequestId, SessionId } from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { Downstream } from '../http/downstream.ts';
 import type { RequestBody } from '../http/request-body.ts';
@@ -15,7 +15,12 @@ export interface RoutedRequest {
   readonly session: SessionId | null;
   readonly assignment: VersionAssignment | null;
   readonly affinityRequest: AffinityRequest;
+  readonly receivedMs: number;
+  readonly hasWaited: boolean;
+  readonly hasClientLeft: boolean;
+  readonly isDroppedWrite: boolean;
   readonly attempts: {
+    readonly prior: PriorResponse | null;
     readonly node: string | null;
     readonly retries: number;
     readonly failovers: number;

@@ -16,7 +16,7 @@ import type { RoutedRequest } from '../state/routed-request.ts';
 export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
-export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts'>;
+export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts' | 'isDroppedWrite'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels' | 'worker' | 'isOverloaded'>;
@@ -58,6 +58,7 @@ export class Traffic {
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null) return;
+    if (route.isDroppedWrite) counts.counters.droppedWrites += 1;
     if (route.attempts.queuedMs !== null) counts.counters.queueWait.record(route.attempts.queuedMs);
     if (route.attempts.retries === 0) return;
     counts.counters.retries += route.attempts.retries;
@@ -98,7 +99,7 @@ const usersMax = 50_000;
 const reportedMax = 100;
 
 /**
- * How many requests each user has under route, on average over the last seconds. Periodic sampling costs requests nothing, and a request that
+ * How many requests each user has in flight, on average over the last seconds. Periodic sampling costs requests nothing, and a request that
  * takes a hundred times as long is seen a hundred times as often (Little 1961).
  */
 export class UserLoads {
@@ -114,7 +115,7 @@ export class UserLoads {
     if (running === null) this.#seen.clear();
   }
 
-  /** `running`: sessions with requests under route, and how many. */
+  /** `running`: sessions with requests in flight, and how many. */
   sample(running: Iterable<readonly [SessionId, number]>): void {
     this.#samples += 1;
     for (const [session, count] of running) {

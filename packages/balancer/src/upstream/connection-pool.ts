@@ -51,6 +51,8 @@ export interface ExchangeController {
   /** If the worker dies before it has read the request, the exchange fails with `unreadError`. */
   readonly provesUnread?: boolean;
   abort(reason: Error): void;
+  /** Half-closes the connection. The response is still read, and the connection is not used again. A handshake has no such step. */
+  hangUp?(): void;
   pause(): void;
   resume(): void;
 }
@@ -317,6 +319,10 @@ class ExchangeControl implements ExchangeController {
     this.connection?.fail(reason);
   }
 
+  hangUp(): void {
+    this.connection?.socket.end();
+  }
+
   pause(): void {
     this.isPaused = true;
     this.connection?.socket.pause();
@@ -469,7 +475,7 @@ class UpstreamConnection implements ResponseSink {
     // Released only after the whole read, so that extra bytes after a response are not taken for the next response.
     else if (this.#handler === null && !this.isClosed) {
       // After an early response the upstream may take the rest of the body for a request.
-      if (this.#isLast || this.socket.writableLength > 0) this.socket.destroy();
+      if (this.#isLast || this.socket.writableLength > 0 || this.socket.writableEnded) this.socket.destroy();
       else this.#onIdle(this);
     }
     return true;

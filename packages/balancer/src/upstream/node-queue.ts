@@ -1,23 +1,31 @@
+import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
+import { internalHeaders, isSafe } from '@limpet/core';
+import { clientAddressOf } from '../http/forwarded.ts';
 import { takeBacklogMs } from '../limits/backlog-waits.ts';
 import { acceptWaitMs, checkMs, rateCheckMs, spareConnectionsMax } from '../limits/limits.ts';
+import { OverloadDetector } from '../rules/overload-detector.ts';
 import { SendRate } from '../rules/send-rate.ts';
 import { type Batch, SendWindow } from '../rules/send-window.ts';
-import { standingMs, Waiter, WaitingLine } from '../rules/waiting-line.ts';
+import { type Arrival, Waiter, WaitingLine } from '../rules/waiting-line.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import { type ConnectionPool, connectOptionsOf, type Endpoint } from './connection-pool.ts';
 
+/** `late`: it has waited for its whole timeout. `closed`: the node gets no more requests. `dropped`: its client has left in an overload. */
+export type TurnAwayReason = 'late' | 'closed' | 'dropped';
+
 /** An attempt, as the queue sees it. The queue calls at most one of these methods, and neither may throw. */
 export interface QueuedAttempt {
-  /** Its turn has come. */
-  begin(waitedMs: number): void;
-  /** It will not be sent: it has waited for its whole timeout, or else the node gets no more requests. */
-  turnAway(isLate: boolean): void;
+  /** Its turn has come. `orderLine`: the header line that tells the worker its place. */
+  begin(waitedMs: number, orderLine: string): void;
+  /** It will not be sent. */
+  turnAway(why: TurnAwayReason): void;
 }
 
 /** The place of one attempt, first in the line and then in the window. Only the queue changes it. */
 export class QueueTicket {
   readonly attempt: QueuedAttempt;
+  readonly request: RoutedRequest;
   /** False: another client carries the request, and may need a new connection for it. */
   readonly usesPool: boolean;
   /** 0: no limit. */
@@ -27,8 +35,9 @@ export class QueueTicket {
   isOnNewConnection = false;
   hasWaited = false;
 
-  constructor(attempt: QueuedAttempt, usesPool: boolean, timeoutMs: number) {
+  constructor(attempt: QueuedAttempt, request: RoutedRequest, usesPool: boolean, timeoutMs: number) {
     this.attempt = attempt;
+    this.request = request;
     this.usesPool = usesPool;
     this.timeoutMs = timeoutMs;
   }
@@ -40,11 +49,13 @@ export interface QueuedNode {
   readonly pool: ConnectionPool;
   readonly inFlight: number;
   readonly tunnels: number;
+  /** Requests wait for a connection. */
+  readonly isCrowded: boolean;
 }
 
 /**
- * The one queue in which requests wait for a busy worker. They wait in the balancer, because here their order can be chosen, a client that
- * leaves costs the worker nothing, and a request certainly has not run when the worker dies.
+ * The one queue in which requests wait for a busy worker. They wait in the balancer, because here a request certainly has not run
+ * when the worker dies, and an overload can drop those whose clients have left.
  *
  * Node accepts one connection in each turn of its event loop, and the turns of a busy worker are long. So a waiting request gets whichever
  * accepted connection is free first. If one needs a connection of its own, as a WebSocket does, the queue stands still until the worker
@@ -62,27 +73,34 @@ export class NodeQueue {
   #holdTimer: NodeJS.Timeout | null = null;
   #timeoutTimer: NodeJS.Timeout | null = null;
   #rateTimer: NodeJS.Timeout | null = null;
-  /** Called when the next ping has ended. */
-  readonly #afterRead: (() => void)[] = [];
   #isScheduled = false;
-  #sentAtMs = Number.NEGATIVE_INFINITY;
+  readonly #overload = new OverloadDetector();
+  #wasSaturated = false;
+  /** The worker can restore the order of requests only if they are written in it, and one on a new connection is written a turn late. */
+  #unwritten: QueueTicket | null = null;
+  /** Random, because a worker outlives balancers. */
+  readonly #orderPrefix = `${internalHeaders.order}: ${randomBytes(4).toString('hex')}.`;
+  #sent = 0;
 
   constructor(node: QueuedNode) {
     this.#node = node;
   }
 
-  /** The worker takes requests, but too few. One that takes none is blocked, which the supervisor reports. */
-  get isOverloaded(): boolean {
-    const isStanding = this.#line.isNewestFirst || this.#line.waitMs(performance.now()) >= standingMs;
-    return isStanding && performance.now() - this.#sentAtMs < standingMs;
+  /** Whether an overload or a crowd has kept requests waiting since the last call. So the shortest overload is announced too. */
+  takeSaturation(): boolean {
+    const wasSaturated = this.#wasSaturated;
+    this.#wasSaturated = false;
+    return wasSaturated || this.#overload.isOverloaded;
   }
 
   /** Calls `begin` now or later. */
-  enter(ticket: QueueTicket, { session, head, down, attempts }: RoutedRequest): void {
-    const window = this.#window;
+  enter(ticket: QueueTicket): void {
+    const [window, { request }] = [this.#window, ticket];
+    const { down, attempts } = request;
     const backlogMs = down.connection === undefined ? 0 : takeBacklogMs(down.connection);
     const isInRate = !this.#rate.isLimited || this.#rate.allows(performance.now());
-    if (this.#line.isEmpty && !this.#isHeld && window.room > 0 && isInRate) {
+    // Requests that have waited for the same event come in any order, so the line sorts them.
+    if (this.#line.isEmpty && !request.hasWaited && this.#maySend && isInRate) {
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
       if (!isNew || !ticket.usesPool || window.unaccepted === 0) {
         this.#send(ticket, isNew, 0);
@@ -90,13 +108,21 @@ export class NodeQueue {
         return;
       }
     }
-    // Without a session of Limpet's, the cookies tell users apart.
-    ticket.waiter = new Waiter(ticket, session ?? head.cookie ?? null, performance.now(), backlogMs);
+    const nowMs = performance.now();
+    // In an overload the newest goes first, so an earlier place would be a worse one.
+    ticket.waiter = new Waiter(ticket, arrivalOf(request, this.#overload.isOverloaded ? 0 : backlogMs), nowMs);
     ticket.hasWaited = true;
-    // A retry has waited once already, and a request without a client is the supervisor's probe.
-    const isUrgent = attempts.retries > 0 || down.connection === undefined;
-    this.#line.add(ticket.waiter, isUrgent, this.#node.inFlight - this.#node.tunnels);
+    // A request that may have run has a deadline, and one without a client is the supervisor's probe.
+    this.#line.add(ticket.waiter, attempts.prior !== null || down.connection === undefined);
+    this.#overload.countWaiting(this.#inFlight, nowMs);
     this.#timeoutTimer ??= setTimeout(() => this.#checkTimeouts(), checkMs).unref();
+    this.#schedule();
+  }
+
+  /** The request is about to be written, or never will be. */
+  markWritten(ticket: QueueTicket): void {
+    if (this.#unwritten !== ticket) return;
+    this.#unwritten = null;
     this.#schedule();
   }
 
@@ -104,6 +130,7 @@ export class NodeQueue {
   leave(ticket: QueueTicket): void {
     if (ticket.waiter !== null) this.#remove(ticket.waiter);
     if (ticket.batch === null) return;
+    this.markWritten(ticket);
     if (this.#window.isBeforePing(ticket.batch)) this.#rate.countEnded();
     this.#window.leave(ticket.batch, ticket.isOnNewConnection);
     ticket.batch = null;
@@ -112,23 +139,26 @@ export class NodeQueue {
 
   countResponse(): void {
     this.#rate.countResponse();
+    const overload = this.#overload;
+    if (!overload.isWatching) return;
+    const [wasOverloaded, nowMs] = [overload.isOverloaded, performance.now()];
+    overload.countResponse(this.#inFlight, this.#line.waitMs(nowMs), nowMs);
+    this.#wasSaturated ||= overload.isSaturated;
+    if (wasOverloaded || !overload.isOverloaded) return;
+    for (const waiter of this.#line.list()) if (waiter.item.request.hasClientLeft) this.#turnAway(waiter, 'dropped');
   }
 
-  /** The client has left before its response began. */
-  countGivenUp({ hasWaited }: QueueTicket): void {
-    if (hasWaited) this.#line.countGivenUp();
+  /** Only an overload drops a request for that. */
+  clientLeft({ waiter, hasWaited, batch }: QueueTicket): void {
+    if (waiter === null && batch === null) return;
     this.#rate.countGivenUp();
-  }
-
-  /** Calls `act` when the worker has read all that was sent so far. `act` must not throw. */
-  afterRead(act: () => void): void {
-    this.#afterRead.push(act);
-    this.#ping(0);
+    if (hasWaited) this.#overload.countGivenUp();
+    if (waiter !== null && this.#overload.isOverloaded) this.#turnAway(waiter, 'dropped');
   }
 
   /** The node gets no more requests, so those that wait are routed again. */
   turnAwayAll(): void {
-    for (const waiter of this.#line.list()) this.#turnAway(waiter, false);
+    for (const waiter of this.#line.list()) this.#turnAway(waiter, 'closed');
   }
 
   /** Sends waiting requests as far as the window and the connections allow. */
@@ -137,8 +167,8 @@ export class NodeQueue {
     this.#isHeld &&= window.unaccepted > 0;
     if (line.isEmpty && !this.#isHeld) return;
     const nowMs = performance.now();
-    while (!this.#isHeld && window.room > 0) {
-      const waiter = line.next(nowMs);
+    while (this.#maySend) {
+      const waiter = line.next(this.#overload.isOverloaded, nowMs);
       if (waiter === null) break;
       if (!this.#rate.allows(nowMs)) {
         this.#rateTimer ??= setTimeout(() => this.#serveInRate(), rateCheckMs).unref();
@@ -153,10 +183,18 @@ export class NodeQueue {
       }
       this.#remove(waiter);
       line.countSent();
-      this.#sentAtMs = nowMs;
       this.#send(ticket, isNew, nowMs - waiter.sinceMs);
     }
     if (this.#isHeld || window.isHalfFull || window.room <= 0) this.#ping(0);
+  }
+
+  get #inFlight(): number {
+    return this.#node.inFlight - this.#node.tunnels;
+  }
+
+  /** A request that waits for a connection holds back no other, each of which has its own time limit for that wait. */
+  get #maySend(): boolean {
+    return !this.#isHeld && this.#window.room > 0 && (this.#unwritten === null || this.#node.isCrowded);
   }
 
   #schedule(): void {
@@ -173,7 +211,8 @@ export class NodeQueue {
     ticket.batch = this.#window.enter(isOnNewConnection);
     if (this.#rate.isLimited) this.#rate.countSent();
     if (isOnNewConnection) this.#holdTimer ??= setTimeout(() => this.#holdIfUnaccepted(), acceptWaitMs).unref();
-    ticket.attempt.begin(waitedMs);
+    this.#unwritten = ticket;
+    ticket.attempt.begin(waitedMs, `${this.#orderPrefix}${this.#sent++}\r\n`);
   }
 
   /** The ping shows whether the worker keeps up with the rate. */
@@ -198,40 +237,47 @@ export class NodeQueue {
   #ping(spare: number): void {
     if (this.#window.isPinging) return;
     const accepted = spare === 0 ? null : this.#node.pool.openSpare(spare);
-    const afterRead = this.#afterRead.splice(0);
     const beganAtMs = performance.now();
     this.#window.beginPing(beganAtMs);
     // undici connects and writes only later in this turn, and the ping must come behind that.
     setImmediate(ping, this.#node.endpoint, () => {
       const nowMs = performance.now();
-      this.#window.endPing(nowMs);
+      this.#window.endPing(nowMs, this.#overload.isOverloaded);
       this.#rate.endPing(nowMs - beganAtMs, nowMs);
       this.#isRefusing = accepted?.() === 0;
-      for (const act of afterRead) act();
       this.serve();
-      if (this.#afterRead.length > 0) this.#ping(0);
     });
   }
 
   #remove(waiter: Waiter<QueueTicket>): void {
     this.#line.remove(waiter);
+    if (this.#line.isEmpty) this.#overload.reset();
     waiter.item.waiter = null;
   }
 
-  #turnAway(waiter: Waiter<QueueTicket>, isLate: boolean): void {
+  #turnAway(waiter: Waiter<QueueTicket>, why: TurnAwayReason): void {
     this.#remove(waiter);
-    waiter.item.attempt.turnAway(isLate);
+    waiter.item.attempt.turnAway(why);
   }
 
   #checkTimeouts(): void {
     const nowMs = performance.now();
     for (const waiter of this.#line.list()) {
       const { timeoutMs } = waiter.item;
-      if (timeoutMs > 0 && nowMs - waiter.sinceMs > timeoutMs) this.#turnAway(waiter, true);
+      if (timeoutMs > 0 && nowMs - waiter.sinceMs > timeoutMs) this.#turnAway(waiter, 'late');
     }
     this.#timeoutTimer = this.#line.isEmpty ? null : setTimeout(() => this.#checkTimeouts(), checkMs).unref();
   }
 }
+
+const arrivalOf = ({ session, head, receivedMs }: RoutedRequest, backlogMs: number): Arrival => ({
+  session,
+  address: clientAddressOf(head),
+  credentials: head.lines.first('authorization') ?? head.cookie ?? null,
+  isWrite: !isSafe(head.method),
+  receivedMs,
+  backlogMs,
+});
 
 /**
  * Calls `done` when the worker has accepted all earlier connections and has read what they carry, or cannot be reached. The ping is a

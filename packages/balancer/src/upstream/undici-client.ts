@@ -125,6 +125,10 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
     this.#controller?.abort(reason);
   }
 
+  hangUp(): void {
+    this.connection?.socket.end();
+  }
+
   pause(): void {
     this.connection?.pause();
   }
@@ -158,6 +162,7 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
       if (head?.isUntilClose && socket && isCutByReset(head, socket, this.#endpoint)) this.#handler.failed(hasClosed);
       else this.#handler.end(((rawTrailers ?? []) as Buffer[]).map((part) => part.toString('latin1')));
     });
+    if (socket?.writableEnded) socket.destroy();
   }
 
   onResponseError(_: unknown, error: NodeJS.ErrnoException): void {

@@ -245,15 +245,15 @@ export class NodeConnectionTable {
     return total;
   }
 
-  /** The current requests and tunnels of each node. */
-  get loads(): ReadonlyMap<string, InFlightLoad> {
+  /** The current requests and tunnels of each node, for one report. */
+  takeLoads(): ReadonlyMap<string, InFlightLoad> {
     const loads = new Map<string, InFlightLoad>();
     for (const { member, inFlight, tunnels, responses, queue } of this.#byAddress.values())
       loads.set(member.id, {
         inFlight: inFlight - tunnels,
         tunnels,
         worker: { incarnation: member.incarnation, ...responses },
-        ...(queue.isOverloaded && { isOverloaded: true }),
+        ...(queue.takeSaturation() && { isOverloaded: true }),
       });
     return loads;
   }

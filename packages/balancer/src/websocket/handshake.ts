@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
 import { InputTimeout } from '@limpet/transport';
 import httpProxy from 'http-proxy';
-import { closeWhenQuiet, lingeringClose, promptMs } from '../connection/closing.ts';
+import { closeWhenQuiet, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -31,10 +31,7 @@ export class WebSocketUpgrade {
   readonly #onResponded: () => void;
   readonly #onDrain = (): void => void this.#response.emit('drain');
   readonly #receivedMs = performance.now();
-  /** A client that ends its half after it has waited for the handshake has left. */
-  readonly #onEnd = (): void => {
-    if (this.down.status === 0 && performance.now() - this.#receivedMs > promptMs) this.socket.destroy();
-  };
+  readonly #onEnd = (): void => serveHalfClosed(this.socket, this.#receivedMs, () => this.down);
 
   /** `onResponded`: called when its response is with the kernel, or the connection is a tunnel or closed. */
   constructor(request: IncomingMessage, socket: Socket, early: Buffer, onResponded: () => void) {

@@ -64,6 +64,12 @@ export const requestMetrics = {
       "If it rises, the node's event loop is busy all the time. Add nodes while processors are idle, or else machines.",
     bounds: latencyBoundsMs,
   },
+  droppedWrites: {
+    name: 'limpet_dropped_writes_total',
+    help: 'Writes that have not run, and whose client had left before it could be told so.',
+    advice:
+      'Limpet drops them in an overload, and when no node has taken them in time. Their users may have lost changes.',
+  },
   retries: {
     name: 'limpet_retries_total',
     help: 'Attempts beyond the first one.',
@@ -193,7 +199,7 @@ export interface NodeCounters extends Counts<typeof requestMetrics> {
   readonly tunnels: number;
   /** What the node's present worker has responded itself. `codes` also has its predecessors' responses, and a balancer's error pages. */
   readonly worker?: WorkerResponses;
-  /** The queue for the node has stood for a second or more. */
+  /** Since the last report, an overload or a crowd has kept requests waiting for the node. */
   readonly isOverloaded?: true;
   /** Responses by status code, and by the lane that read the request. */
   readonly codes: readonly (readonly [code: number, fast: number, careful: number])[];

@@ -23,6 +23,8 @@ export const internalHeaders = {
   deadline: 'limpet-deadline',
   /** `192.0.2.7 51234 https`: the client's address, port and scheme, which the app sees on its socket. */
   client: 'limpet-client',
+  /** `sender.number`: counts the requests that one balancer sends to this worker, which starts them in that order. */
+  order: 'limpet-order',
   /** `1`: the balancer holds the body back until the worker admits the request with a 102. */
   admit: 'limpet-admit',
   /** `1`: the client has sent further session ids. A worker where this one has ended answers 421 `ended`, and the next is tried. */

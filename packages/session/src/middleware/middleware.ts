@@ -33,6 +33,7 @@ import {
   cookieNameDefault,
   currentRuntime,
   joinGate,
+  markLoading,
   type Participant,
   randomRequestId,
   standaloneEngine,
@@ -219,7 +220,8 @@ class HttpSession implements ResponseHooks, Participant {
       return;
     }
     const from = performance.now();
-    // If the client has disconnected, the handler is skipped, unless it has already started.
+    if (context !== null) markLoading(context, opened);
+    // If the connection has closed, the handler is skipped, unless it has already started.
     const isWanted = (): boolean => {
       if (context !== null) context.waitLeftMs -= performance.now() - from;
       if (context?.isOver !== true || this.#res.writableEnded !== false || begun in this.#req) return true;

@@ -68,10 +68,21 @@ export interface WorkerRequestContext {
   waitLeftMs: number;
   /** Set by `session()`; a request without a participant is never held. */
   participant: Participant | null;
+  /** Set while the request waits for its session. The worker tells the app only afterwards that the client has left. */
+  loading?: Promise<unknown> | null;
   /** The response or the connection has ended. */
   isOver: boolean;
   /** Responds instead of the app, unless the response has ended. The app's further writes are discarded. */
   refuse?(refusal: SessionRefusal | Promise<SessionRefusal>): void;
+}
+
+/** Marks the request as waiting for its session, until `opened` has settled. */
+export function markLoading(context: Partial<Pick<WorkerRequestContext, 'loading'>>, opened: Promise<unknown>): void {
+  const end = (): void => {
+    if (context.loading === loading) context.loading = null;
+  };
+  const loading = opened.then(end, end);
+  context.loading = loading;
 }
 
 /** Receives a message from another node's app. `asker`: present if the sender awaits a reply, and names it for `reply`. */

@@ -18,7 +18,7 @@ import {
   schemaAttribute,
   warnOfCappedTimeout,
 } from '../request/hidden-attributes.ts';
-import { currentRuntime, randomRequestId, type WorkerRequestContext } from '../runtime/runtime.ts';
+import { currentRuntime, markLoading, randomRequestId, type WorkerRequestContext } from '../runtime/runtime.ts';
 import { andThen, type Pending } from './call-order.ts';
 import { changeExpiry, hasExpired, type WantedExpiry } from './expiry.ts';
 import type { StoreRules } from './store-rules.ts';
@@ -290,6 +290,7 @@ export class StoreCommits {
     if (context.session !== id) engine.doubt?.(id);
     const opened = engine.open(id, context.request, context.waitLeftMs, isNoUse);
     const sinceMs = opened instanceof Promise ? performance.now() : null;
+    if (opened instanceof Promise) markLoading(context, opened);
     return andThen(opened, (found) => {
       if (sinceMs !== null && context.waitLeftMs !== undefined) context.waitLeftMs -= performance.now() - sinceMs;
       own.hasEnded ||= found === null && handle !== null;

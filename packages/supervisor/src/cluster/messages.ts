@@ -192,7 +192,12 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       cluster.balancers.refusals.record(message.refusals);
       cluster.rebalancer.recordUserLoad(peer.name, message.users);
       const capacity = { nodes: cluster.views.view?.ring.length ?? 0, processors };
-      const overload = cluster.overload.record(message.nodes, capacity, performance.now());
+      const overload = cluster.overload.record(
+        message.nodes,
+        cluster.figures.droppedWrites,
+        capacity,
+        performance.now(),
+      );
       if (overload !== null) cluster.emit(overload);
       cluster.environment.watch.isCalm = cluster.figures.calmMs > calmFromMs;
       return;

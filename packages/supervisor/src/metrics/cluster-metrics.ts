@@ -58,6 +58,10 @@ export class ClusterMetrics {
     if (isWaiting || this.balancerRequests(name) !== before) this.#requestedAtMs = performance.now();
   }
 
+  get droppedWrites(): number {
+    return this.#traffic.droppedWrites;
+  }
+
   /** For how long no balancer has reported a request. */
   get calmMs(): number {
     return performance.now() - this.#requestedAtMs;

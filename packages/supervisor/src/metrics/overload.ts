@@ -3,6 +3,8 @@ import type { ClusterEvent } from '../base/events.ts';
 
 /** An overload has ended when no balancer has reported it for this long. So a load at the limit prints no line each second. */
 const calmMs = 3_000;
+/** A balancer has watched a queue for this long when it first reports it. */
+const verdictSeconds = 3;
 
 /** What decides which remedy helps. */
 export interface Capacity {
@@ -20,48 +22,58 @@ export class OverloadWatch {
   #beganAtMs = 0;
   #seenAtMs = 0;
   #isAnnounced = false;
+  #droppedBefore = 0;
 
   get isOverloaded(): boolean {
     return this.#nodes.size > 0;
   }
 
-  /** Call for each report of a balancer. An overload is announced at its second report, when the queues of all busy nodes have stood. */
+  /**
+   * Call for each report of a balancer. An overload is announced at the report after its first, when the queues of all busy nodes have stood.
+   * `droppedWrites`: the total of all balancers.
+   */
   record(
     report: readonly Pick<NodeCounters, 'node' | 'isOverloaded'>[],
+    droppedWrites: number,
     capacity: Capacity,
     nowMs: number,
   ): OverloadEvent | null {
     const overloaded = report.flatMap(({ node, isOverloaded }) => (isOverloaded && node !== null ? [node] : []));
-    if (overloaded.length === 0) return nowMs - this.#seenAtMs >= calmMs ? this.#end() : null;
-    const isFirst = this.#nodes.size === 0;
-    if (isFirst) this.#beganAtMs = nowMs;
-    this.#seenAtMs = nowMs;
+    const wasOverloaded = this.isOverloaded;
     for (const node of overloaded) this.#nodes.add(node);
-    if (isFirst || this.#isAnnounced) return null;
+    if (overloaded.length > 0) this.#seenAtMs = nowMs;
+    if (!wasOverloaded) {
+      this.#beganAtMs = nowMs;
+      if (overloaded.length === 0) this.#droppedBefore = droppedWrites;
+      return null;
+    }
+    if (this.#isAnnounced) return nowMs - this.#seenAtMs >= calmMs ? this.#end(droppedWrites) : null;
     this.#isAnnounced = true;
     const nodes = this.#sortedNodes;
     const message = `${listOf(nodes)} ${nodes.length === 1 ? 'is' : 'are'} overloaded: requests wait in the balancer, because the app keeps the event loop busy. ${remedyFor(nodes.length, capacity)}`;
     return { kind: 'overload', change: 'began', nodes, message };
   }
 
-  #end(): OverloadEvent | null {
-    const [nodes, wasAnnounced] = [this.#sortedNodes, this.#isAnnounced];
+  #end(droppedWrites: number): OverloadEvent {
+    const [nodes, dropped] = [this.#sortedNodes, droppedWrites - this.#droppedBefore];
     this.#nodes.clear();
     this.#isAnnounced = false;
-    if (!wasAnnounced) return null;
-    // The queue had stood for a second at the first report.
-    const seconds = Math.round((this.#seenAtMs - this.#beganAtMs) / 1_000) + 1;
-    return {
-      kind: 'overload',
-      change: 'ended',
-      nodes,
-      message: `the overload of ${listOf(nodes)} has ended after ${seconds} s`,
-    };
+    this.#droppedBefore = droppedWrites;
+    const seconds = Math.round((this.#seenAtMs - this.#beganAtMs) / 1_000) + verdictSeconds;
+    const message = `the overload of ${listOf(nodes)} has ended after ${seconds} s. ${describeDropped(dropped)}`;
+    return { kind: 'overload', change: 'ended', nodes, message };
   }
 
   get #sortedNodes(): readonly string[] {
     return [...this.#nodes].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
   }
+}
+
+function describeDropped(writes: number): string {
+  if (writes === 0) return 'No write was dropped';
+  return writes === 1
+    ? '1 write was dropped, because its client had left'
+    : `${writes.toLocaleString('en')} writes were dropped, because their clients had left`;
 }
 
 function remedyFor(overloaded: number, { nodes, processors }: Capacity): string {

@@ -179,7 +179,7 @@ export interface AdmissionRequest extends WorkerRequestContext, RunningRequest {
   readonly head: Pick<InternalHead, 'view' | 'attempt' | 'prior' | 'probe' | 'hasOthers'>;
   /** A view in which this worker is known to be the session's primary. */
   readonly servedIn?: View | null;
-  /** Whether the connection has closed, even if its end has not been read yet. */
+  /** Whether the connection has closed. A client that leaves does not close it while its request waits. */
   isGone(): boolean;
   /** Passes the request to the app. */
   proceed(): void;

@@ -15,9 +15,10 @@ import {
   RequestAdmission,
   type RequestAdmissionOptions,
 } from './admission.ts';
-import { isClosedByPeer } from './closed-peer.ts';
+import { type DelayedRequest, deferEnd } from './deferred-end.ts';
 import { Gate, type GatedRequest, type UpgradeObserver } from './gate.ts';
 import type { LastProcessCookie } from './last-process-cookie.ts';
+import { RequestOrder } from './request-order.ts';
 
 export interface AppRequestHandlerOptions extends RequestAdmissionOptions {
   /** Used when the balancer sends no deadline. */
@@ -47,10 +48,12 @@ interface BalancerConnection {
   readonly shared: SharedSocket;
   /** The last response, until it has closed. */
   response: ServerResponse | null;
+  /** The last request, until its response has closed. */
+  request: WorkerRequest | null;
 }
 
 /** One request from a balancer, from its head to the end of its handler: what admission, the gate and `session()` know of it. */
-class WorkerRequest implements AdmissionRequest, GatedRequest {
+class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
   readonly head: InternalHead;
   readonly request: RequestId;
   readonly session: SessionId | null;
@@ -62,6 +65,7 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
   readonly chunkWaitMs: number;
   waitLeftMs: number;
   participant: Participant | null = null;
+  loading: Promise<unknown> | null = null;
   upgrade: UpgradeObserver | undefined = undefined;
   isOver = false;
   isLingering = false;
@@ -71,6 +75,9 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
   readonly #gate: Gate;
   readonly #callApp: () => void;
   readonly #cookieLine: (() => string) | undefined;
+  /** The app has got it, or Limpet has responded. */
+  #isDecided = false;
+  #onDecided: (() => void) | null = null;
 
   constructor(
     handler: AppRequestHandler,
@@ -110,13 +117,25 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
   }
 
   isGone(): boolean {
-    const { socket } = this.#req;
-    if (isClosedByPeer(socket)) socket.destroy();
-    return socket.destroyed;
+    return this.#req.socket.destroyed;
+  }
+
+  untilResumed(): Promise<unknown> | null {
+    if (!this.#req.complete || this.isOver) return null;
+    if (this.#isDecided) return this.loading;
+    return new Promise<void>((resolve) => {
+      this.#onDecided = resolve;
+    });
+  }
+
+  #decide(): void {
+    this.#isDecided = true;
+    this.#onDecided?.();
   }
 
   proceed(): void {
     const { response } = this;
+    this.#decide();
     if (this.head.admit) response?.writeProcessing();
     this.#handler.calling = this.request;
     exchanges.runStores({ request: this.#req, response }, this.#callApp);
@@ -124,6 +143,7 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
   }
 
   replay(response: Uint8Array): void {
+    this.#decide();
     this.#gate.replay(this, response);
   }
 
@@ -133,6 +153,7 @@ class WorkerRequest implements AdmissionRequest, GatedRequest {
 
   respond({ status, verdict }: LimpetResponse): void {
     const res = this.response;
+    this.#decide();
     if (res === null) {
       this.#gate.respond(limpetResponse(status, this.lines(), verdict));
       return;
@@ -149,6 +170,7 @@ export class AppRequestHandler implements ServerInterceptor {
   readonly options: AppRequestHandlerOptions;
   readonly #connections = new WeakMap<Duplex, BalancerConnection>();
   #openConnections = 0;
+  readonly #order = new RequestOrder();
   readonly admission: RequestAdmission;
   /** The request that is being passed to the app. It stays set if the app throws, for the crash report. */
   calling: RequestId | null = null;
@@ -180,12 +202,17 @@ export class AppRequestHandler implements ServerInterceptor {
     this.#openConnections += 1;
     socket.once('close', () => {
       this.#openConnections -= 1;
+      if (this.#openConnections === 0) this.#order.clear();
     });
-    this.#connections.set(socket, {
+    this.#order.countConnection();
+    const connection: BalancerConnection = {
       gate: new Gate(socket, this.options.running.onProgress),
       shared: new SharedSocket(socket),
       response: null,
-    });
+      request: null,
+    };
+    this.#connections.set(socket, connection);
+    deferEnd(socket, () => connection.request);
   }
 
   request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void {
@@ -197,7 +224,7 @@ export class AppRequestHandler implements ServerInterceptor {
     }
     const arrival = this.#arrive(req, res, req.socket, proceed);
     if (arrival !== null) {
-      if (!arrival.isGone()) this.admission.admit(arrival);
+      this.#admitInOrder(arrival);
       return;
     }
     res.writeHead(400, { connection: 'close' });
@@ -209,7 +236,7 @@ export class AppRequestHandler implements ServerInterceptor {
     socket.on('error', () => {});
     const arrival = this.#arrive(req, null, socket, proceed);
     if (arrival !== null) {
-      if (!arrival.isGone()) this.admission.admit(arrival);
+      this.#admitInOrder(arrival);
       return;
     }
     socket.end('HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
@@ -224,6 +251,12 @@ export class AppRequestHandler implements ServerInterceptor {
     return true;
   }
 
+  #admitInOrder(request: WorkerRequest): void {
+    const { place } = request.head;
+    if (place === null) this.admission.admit(request);
+    else this.#order.run(place, () => request.isGone() || this.admission.admit(request));
+  }
+
   #arrive(req: IncomingMessage, res: ServerResponse | null, socket: Duplex, proceed: () => void): WorkerRequest | null {
     const early = (req as RequestWithContext)[parsed];
     const head = early === undefined ? extractInternalHead(req) : early;
@@ -233,8 +266,9 @@ export class AppRequestHandler implements ServerInterceptor {
     connection.response = res;
     shared.begin(req, head.client);
     const request = new WorkerRequest(this, gate, head, req, res, proceed);
+    connection.request = request;
     this.admission.enter(request);
-    if (res === null) request.upgrade = this.#watchUpgrade(request, socket);
+    if (res === null) request.upgrade = this.#watchUpgrade(request, connection, socket);
     (req as RequestWithContext)[met] = request;
     gate.begin(request);
     res?.on('finish', () => {
@@ -245,6 +279,7 @@ export class AppRequestHandler implements ServerInterceptor {
     });
     res?.on('close', () => {
       connection.response = null;
+      connection.request = null;
       if (request.isOver) return;
       this.admission.leave(request);
       gate.finish(request);
@@ -254,10 +289,11 @@ export class AppRequestHandler implements ServerInterceptor {
   }
 
   /** An upgrade counts as running until the head of its response is written, or its connection ends. */
-  #watchUpgrade(request: WorkerRequest, socket: Socket): UpgradeObserver {
+  #watchUpgrade(request: WorkerRequest, connection: BalancerConnection, socket: Socket): UpgradeObserver {
     // The balancer has given up by then. An app that ignores an upgrade does not read from the socket, and would never notice its end.
     const unanswered = setTimeout(() => socket.destroy(), upgradeResponseMs).unref();
     const headPassed = (): void => {
+      connection.request = null;
       clearTimeout(unanswered);
       socket.removeListener('close', headPassed);
       this.admission.leave(request);
