@@ -1,4 +1,5 @@
 import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandBlocks } from '../support/docs/page-commands.ts';
 import { ranElsewhere } from '../support/docs/page-commands-elsewhere.ts';
@@ -24,7 +25,8 @@ afterAll(() => Promise.all([old.remove(), fresh.remove()]));
 
 /** The archive, and the browser's cookies. */
 function carryOver(name: string): void {
-  for (const file of [`/root/${name}.tar.gz`, `/root/${name}.jar`]) copyFileSync(old.pathOf(file), fresh.pathOf(file));
+  const files = [`${name}.tar.gz`, `${name}.jar`].map((file) => join('root', file));
+  for (const file of files) copyFileSync(old.pathOf(file), fresh.pathOf(file));
 }
 
 test('the tests take every command that is listed for them', () => {
