@@ -308,6 +308,7 @@ export class Balancer {
       case 'instance':
       case 'create':
       case 'heaviest':
+      case 'check-modules':
       case 'find':
       case 'flush':
       case 'close-websockets':

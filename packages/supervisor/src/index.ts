@@ -14,6 +14,7 @@ export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
 export { stableUptimeMs } from './processes/back-off.ts';
 export * from './rules/takeover.ts';
+export { logForSupervisor } from './run-directory/log-files.ts';
 export { listLogs, OutputLogReader } from './run-directory/output-logs.ts';
 export type { SessionLogStatus } from './session-log/log-watch.ts';
 export { type Cluster, startCluster } from './start.ts';

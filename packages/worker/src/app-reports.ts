@@ -1,13 +1,16 @@
 import type { ServerSettings } from '@limpet/core';
 import type { ControlClient } from './control/control-client.ts';
 import { watchHopCount } from './http/proxy-trust.ts';
+import { findChangedModule } from './process/app-modules.ts';
 import { watchTiedChildren } from './process/tied-children.ts';
 
 /**
- * Tells the supervisor what it has to know about the app: its settings, and the children that must end with it. A new supervisor is told
- * again. Returns the function that takes the settings of the app's server.
+ * Tells the supervisor what it has to know about the app: its settings, the children that must end with it, and whether its code has
+ * changed. A new supervisor is told again. Returns the function that takes the settings of the app's server.
  */
-export function startAppReports(control: Pick<ControlClient, 'send' | 'onWelcome'>): (server: ServerSettings) => void {
+export function startAppReports(
+  control: Pick<ControlClient, 'send' | 'onWelcome' | 'onMessage'>,
+): (server: ServerSettings) => void {
   let server: ServerSettings | null = null;
   let warnings: readonly string[] = [];
   let pids: readonly number[] = [];
@@ -20,6 +23,10 @@ export function startAppReports(control: Pick<ControlClient, 'send' | 'onWelcome
   watchTiedChildren((tied) => {
     pids = tied;
     sendChildren();
+  });
+  control.onMessage((message) => {
+    if (message.kind === 'check-modules')
+      control.send({ kind: 'changed-module', sequence: message.sequence, file: findChangedModule() });
   });
   control.onWelcome(() => {
     sendSettings();

@@ -197,6 +197,8 @@ export type FromSupervisor =
     }
   /** To a worker: list its `count` largest sessions; answered by `heaviest`. */
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly count: number }
+  /** To a worker: name a module of the app that has changed on disk since the worker started; answered by `changed-module`. */
+  | { readonly kind: 'check-modules'; readonly sequence: number }
   /** To a worker: show the session of this id or short hash; answered by `found`. */
   | { readonly kind: 'find'; readonly sequence: number; readonly name: string }
   /** To a worker: create an empty session with this new id; answered by `created`. */
@@ -309,6 +311,8 @@ export type ToSupervisor =
   /** From a worker's event loop, every `beatMs`. `inspected`: a debugger is open. */
   | { readonly kind: 'beat'; readonly inspected: boolean; readonly debuggerPort: number }
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly sessions: readonly HeavySession[] }
+  /** Null: none has changed. */
+  | { readonly kind: 'changed-module'; readonly sequence: number; readonly file: string | null }
   /** Null: it is not primary of such a session. */
   | { readonly kind: 'found'; readonly sequence: number; readonly session: HeldSession | null }
   /** False: the app does not use Limpet's own sessions, or the store has not taken the new one. */

@@ -27,6 +27,8 @@ export interface LongRunningCommand<Q extends Query> {
   failure?(status: Status): string | null;
   /** The line printed on success. */
   readonly done: string | ((status: Status) => string);
+  /** Further fields of the result in JSON. */
+  readonly fields?: object;
 }
 
 /** Sends the request and prints progress until the operation is complete. */
@@ -69,7 +71,7 @@ export async function runToCompletion<Q extends Query>(
     const takenMs = Math.round(performance.now() - begin);
     if (isDone) {
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
-      return printResult(call, { done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
+      return printResult(call, { ...operation.fields, done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
     }
     const line = operation.describe(status) + describeStart(status);
     if (!asJson && line !== printed && performance.now() - printedAt >= printMs) {

@@ -12,16 +12,7 @@ import {
   refuseProblems,
   type Settings,
 } from '@limpet/config';
-import {
-  type Command,
-  clientCommand,
-  connect,
-  flag,
-  jsonFlag,
-  printResult,
-  withAppOfFile,
-} from '../command-line/command.ts';
-import { formatReload } from '../output/format-events.ts';
+import { type Command, flag, jsonFlag, withAppOfFile } from '../command-line/command.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { chooseInstallation, ownInstallation } from '../start/installation.ts';
 import { findStartProblems } from '../start/plan-start.ts';
@@ -127,20 +118,3 @@ const poolParts = ({ pools }: Settings, parts: readonly NestedValue[]): readonly
       .flatMap((name) => parts.filter(({ path }) => path[0] === name))
       .map(({ path, text }) => ({ path: ['pools', pool.name, ...path], text, origin: `as ${path[0]}` })),
   ]);
-
-export const reload = clientCommand({
-  name: 'reload',
-  usage: 'reload [options]',
-  summary: 'reloads the configuration of the running cluster',
-  about:
-    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. No request fails, but a rolling restart makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. For changed code, use `limpet restart --rolling`.',
-  examples: [
-    ['limpet reload', 'after a change of limpet.config.json'],
-    ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],
-  ],
-  async run(call) {
-    const ask = await connect(call);
-    const differences = await ask('reload', null);
-    return printResult(call, { differences }, formatReload(differences));
-  },
-});

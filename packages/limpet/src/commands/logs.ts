@@ -11,9 +11,9 @@ const linesMax = 10_000;
 export const logs = clientCommand({
   name: 'logs',
   usage: 'logs [node] [-f] [--lines <n>] [--raw] [--json]',
-  summary: 'shows what the processes have written',
+  summary: 'shows the output of the app and of Limpet',
   about:
-    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
+    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), the supervisor (supervisor), which reports deaths, restarts and deploys, or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
   words: [0, 1],
   wordName: 'a node',
   flags: [
@@ -26,6 +26,7 @@ export const logs = clientCommand({
   examples: [
     ['limpet logs -f', 'everything, as it is written'],
     ['limpet logs n2 --lines 100', 'what n2 wrote before it died'],
+    ['limpet logs supervisor', 'the last deaths, restarts and deploys'],
     ['limpet logs access -f', 'requests, with --access-log'],
   ],
   async run(call) {

@@ -1,6 +1,8 @@
-import { clientCommand, jsonFlag, usageError } from '../command-line/command.ts';
+import type { Status } from '@limpet/supervisor';
+import { clientCommand, connect, jsonFlag, printResult, usageError } from '../command-line/command.ts';
 import { readNode } from '../command-line/flag-values.ts';
 import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
+import { formatReload } from '../output/format-events.ts';
 import { count } from '../output/units.ts';
 
 export const restart = clientCommand({
@@ -51,3 +53,42 @@ export const restart = clientCommand({
     });
   },
 });
+
+export const reload = clientCommand({
+  name: 'reload',
+  usage: 'reload [options]',
+  summary: 'applies changed settings and changed code',
+  about:
+    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. It also restarts the nodes if a module that the app has loaded has changed. The command waits for the restart, and fails if a node does not start. No request fails, but a rolling restart makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. After a change of other files, such as templates, use `limpet restart`.',
+  examples: [
+    ['limpet reload', 'after a change of limpet.config.json or of the code'],
+    ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],
+  ],
+  async run(call) {
+    const ask = await connect(call);
+    const differences = await ask('reload', null);
+    const lines = [...formatReload(differences)];
+    const startsWorkers = differences.some(({ takes, isLeft }) => !isLeft && ['restart', 'scale'].includes(takes));
+    const status = await ask('status', null);
+    if (differences.length === 0 && status.nodes.length > 0)
+      lines.push('  Limpet has compared the settings and the loaded modules. For other files, run limpet restart');
+    if (!startsWorkers && findFailedNode(status, wantedNodes(status)) === null)
+      return printResult(call, { differences }, lines);
+    if (!call.flags.has('--json')) call.screen.lines(lines);
+    return runToCompletion(call, {
+      endsWorkers: true,
+      fields: { differences },
+      isDone: (now) =>
+        now.settled && now.restarts.length === 0 && wantedNodes(now).every((id) => now.ring.includes(id)),
+      describe: (now) =>
+        `${now.restarts.length > 0 ? `${count(now.restarts.length, 'node')} left to restart · ` : ''}${describeMove(now)}`,
+      // While nodes are in the queue, the supervisor gives the verdict.
+      failure: (now) => now.abandonedRestart ?? findFailedNode(now, now.restarts.length > 0 ? [] : wantedNodes(now)),
+      done: 'all nodes serve',
+    });
+  },
+});
+
+/** The nodes of the main version that no command has drained. */
+const wantedNodes = ({ nodes, versions: [main] }: Status): readonly string[] =>
+  nodes.flatMap(({ id, mode }) => (mode === 'ready' && main?.nodes.includes(id) ? id : []));

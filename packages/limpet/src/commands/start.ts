@@ -22,6 +22,7 @@ import {
   type StartFacts,
   type StdoutLog,
 } from '../output/cluster-log.ts';
+import { withLogFile } from '../output/file-log.ts';
 import { suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
@@ -131,9 +132,12 @@ async function openLog(
   const isRaw = service !== undefined && /^(?:default|preset)/.test(origins.log);
   const kind = isRaw ? 'raw' : (settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json'));
   const hasJournal = isJournal(1, call.environment);
+  const { logForSupervisor, signedUrl } = await import('@limpet/supervisor');
   const finish = (own: ClusterLog): StdoutLog => {
     const log = kind === 'raw' ? withRawOutput(own, writer) : own;
-    const filtered = filterByLevel(hasJournal ? withPriorities(log, writer) : log, settings.logLevel);
+    const printed = hasJournal ? withPriorities(log, writer) : log;
+    const kept = withLogFile(printed, facts, (level, text) => logForSupervisor(settings.runDir, level, text));
+    const filtered = filterByLevel(kept, settings.logLevel);
     const whole = service === undefined ? filtered : withDatabaseRemedy(filtered, service);
     return { ...whole, isBehind: () => writer.isBehind };
   };
@@ -141,7 +145,6 @@ async function openLog(
     const { openJsonLog } = await import('../output/json-log.ts');
     return finish(openJsonLog(writer, facts));
   }
-  const { signedUrl } = await import('@limpet/supervisor');
   // The link contains the admin token, so it must never be written to a file.
   const adminLink = (url: string): string => (call.screen.isTerminal ? signedUrl(settings.runDir, url) : url);
   return finish(openPrettyLog(writer, call.screen, facts, () => performance.now(), adminLink));

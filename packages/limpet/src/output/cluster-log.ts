@@ -86,7 +86,7 @@ export function openPrettyLog(
 }
 
 /** The lines of one event, ready to be printed; most events have none. */
-function formatEvent(
+export function formatEvent(
   event: ClusterEvent,
   screen: Pick<Screen, 'paint' | 'columns'>,
   facts: StartFacts,

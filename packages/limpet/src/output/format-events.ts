@@ -96,17 +96,21 @@ const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
   stop: 'cannot change while the cluster runs: not applied until limpet stop, limpet start',
 };
 
+const leftCode =
+  'a reload loads no code beside another version or after a rollback. To load it, run limpet deploy or limpet restart';
+
 /** One line, with advice, for each option of this start that differs from the running cluster. */
 export const formatDifferences = (differences: readonly ShownDifference[]): readonly string[] =>
   differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
 
 export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
   if (differences.length === 0) return ['configuration reloaded: nothing has changed'];
-  const lines = differences.map((difference) => `  ${formatChange(difference)}; ${reloads[difference.takes]}`);
+  const lines = differences.map((one) => `  ${formatChange(one)}; ${one.isLeft ? leftCode : reloads[one.takes]}`);
   return ['configuration reloaded', ...lines];
 }
 
 function formatChange({ option, running, given }: ShownDifference): string {
+  if (option === 'code') return given;
   // Only a digest of some values is recorded.
   if (running === 'as it was') return `${option in options ? flagOf(option) : `the app's ${option}`} has changed`;
   if (!(option in options)) return `${option}: was ${running}, now ${given}`;

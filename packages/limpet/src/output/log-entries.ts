@@ -58,6 +58,13 @@ export function parseJsonLine(line: string): { readonly [name: string]: unknown 
   }
 }
 
+/** The supervisor's lines begin with their time and level. In a crash that an earlier release has logged, only the first line has a time. */
+function parseSupervisorEntry(line: string, before: OutputEntry | null): OutputEntry {
+  const [, time = '', level = 'error', text = line] = /^(\S+Z) (?:(debug|info|warn|error) )?(.*)$/s.exec(line) ?? [];
+  const at = Math.max(Date.parse(time) || 0, before?.at ?? 0);
+  return { name: 'supervisor', line: text, at, level: level as LogLevel };
+}
+
 /** Gives a line its time and level. `before` is the entry of the previous line of the same file. */
 export function parseOutputEntry(
   name: string,
@@ -65,6 +72,7 @@ export function parseOutputEntry(
   writtenAt: number,
   before: OutputEntry | null,
 ): OutputEntry {
+  if (name === 'supervisor') return parseSupervisorEntry(line, before);
   const json = parseJsonLine(line);
   // Only Limpet's own lines are known to have their time in this field.
   const ownTime = name.startsWith('n') ? Number.NaN : Date.parse(String(json?.time));

@@ -53,6 +53,7 @@ export const noStats: WorkerStats = {
 /** The kind of the reply to each request. */
 interface Replies {
   readonly heaviest: 'heaviest';
+  readonly 'check-modules': 'changed-module';
   readonly find: 'found';
   readonly create: 'created';
   readonly spawn: 'spawned';

@@ -56,11 +56,13 @@ export interface DeathReport {
 
 /** An option that differs between the running cluster and the start that has inherited it. */
 export interface OptionDifference {
-  /** As in a configuration file: `adminPort`; `app`, `arguments`, `environment` and `folder` for the app itself. */
+  /** As in a configuration file: `adminPort`; `app`, `arguments`, `environment`, `folder` and `code` for the app itself. */
   readonly option: string;
   readonly running: string;
   readonly given: string;
   readonly takes: TakesEffect;
+  /** A reload has found the difference, but leaves it to the operator. */
+  readonly isLeft?: true;
 }
 
 export type OperationChange = Extract<ClusterEvent, { kind: 'operation' }>['change'];

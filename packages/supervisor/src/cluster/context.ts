@@ -200,7 +200,7 @@ export function createContext(
     overrides: new Overrides(),
     stop: new StopState(),
     stopTasks: (): void => {},
-    stopCrashLog: keepCrashLog(environment.logOf('supervisor')),
+    stopCrashLog: keepCrashLog(run.path),
   };
 }
 

@@ -3,6 +3,7 @@ import type { Config } from '@limpet/config';
 import { trustOf } from '@limpet/transport';
 import { badCommand, type OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
+import { failsToStart } from '../processes/slot.ts';
 import { type Keys, loadKeys } from '../settings/keys.ts';
 import {
   compareRecorded,
@@ -19,6 +20,8 @@ import { welcomeBalancers } from './welcome.ts';
 
 /** How often a reload checks whether the rolling restart is complete. */
 const restartCheckMs = 250;
+/** How long a worker may take to check its modules. One of an earlier release never answers. */
+const moduleCheckMs = 5_000;
 
 /**
  * All parts of the supervisor hold the same `options` and `keys`, and read a field when they need it, so a change in place reaches them
@@ -29,8 +32,8 @@ function changeShared<Shared extends Config | Keys>(shared: Shared, changes: Par
 }
 
 /**
- * Reads the configuration again, applies it, and returns the differences. No connection is closed for it and no process killed. Options
- * that need a new process start a rolling restart. Those that all processes must share keep their values (`takes: 'stop'`). Rejects, and
+ * Reads the configuration again, applies it, and returns the differences. No connection is closed for it and no process killed. Changed code,
+ * and options that need a new process, start a rolling restart. Those that all processes must share keep their values (`takes: 'stop'`). Rejects, and
  * nothing has changed, when the configuration cannot be used.
  */
 export function reloadCluster(cluster: ClusterContext): Promise<readonly OptionDifference[]> {
@@ -48,6 +51,7 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   const given = await readAgain();
   // Validates the CA files before anything is changed.
   for (const pool of given.pools) trustOf(pool);
+  const code = await compareCode(cluster);
   const before = cluster.inEffect;
   const givenKeys = loadKeys(given.secretFile, run.keys);
   // A file without any of the running secrets would sign out every user. It may be a mistake, so it waits for a stop.
@@ -56,6 +60,9 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
     const takes = difference.option === 'secrets' && takesSecrets ? 'restart' : difference.takes;
     return { ...difference, takes: readOnce.some((name) => name === difference.option) ? 'stop' : takes };
   });
+  const needs = (how: OptionDifference['takes']): boolean =>
+    differences.some(({ takes, isLeft }) => takes === how && !isLeft);
+  if (code !== null && !needs('restart')) differences.push(code);
   const kept = valuesAsFields(before, readOnce);
   // A new password for the same repository applies now. Another repository needs a full stop.
   const store = String(given.store) === String(options.store) ? given.store : options.store;
@@ -75,7 +82,6 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   cluster.upstreams.applyPools();
   welcomeBalancers(cluster);
   cluster.emit({ kind: 'reloaded', differences });
-  const needs = (how: OptionDifference['takes']): boolean => differences.some(({ takes }) => takes === how);
   try {
     if (needs('scale')) scaleNodes(cluster, given.nodes);
     if (needs('restart')) restartNodes(cluster, null);
@@ -85,6 +91,23 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   }
   if (isNewSigner) reloadWhenRestarted(cluster);
   return differences;
+}
+
+/** Null if the workers of the main version run the code that is on disk, or are being replaced anyway. */
+async function compareCode(cluster: ClusterContext): Promise<OptionDifference | null> {
+  const { control, desired, workers, deploys } = cluster;
+  const { restarts, versions } = desired.now;
+  const slots = workers.slots.filter(({ id }) => desired.main.nodes.includes(id) && desired.wants(id));
+  const peers = slots.flatMap(({ id }) => (restarts.some(({ node }) => node === id) ? [] : control.of('app', id)));
+  const replies = await Promise.all(peers.map((peer) => control.ask(peer, { kind: 'check-modules' }, moduleCheckMs)));
+  const file = replies.find((reply) => reply?.file)?.file;
+  // What has kept a node from starting may be a file that no running worker has loaded.
+  const hasFailed = cluster.abandonedRestart !== null || slots.some(failsToStart);
+  if (!file && !hasFailed) return null;
+  // The code on disk may be that of another version, or what a rollback has just withdrawn.
+  const isLeft = versions.length > 1 || deploys.lastRecall !== null;
+  const given = file ? `${file} has changed` : 'a node has failed to start';
+  return { option: 'code', running: 'as it was', given, takes: 'restart', ...(isLeft && { isLeft }) };
 }
 
 /**

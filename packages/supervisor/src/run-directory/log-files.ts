@@ -1,39 +1,51 @@
 import { appendFileSync, renameSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
+import { attempt, type LogLevel } from '@limpet/core';
 import { freeBytesAt, reasonOf } from '../base/files.ts';
+import { fileBytesMax } from './output.ts';
+import { runDirectoryAt } from './run-directory.ts';
 
 /** Above this it becomes `access.log.1`. */
-const bytesMax = 1024 ** 3;
+const accessBytesMax = 1024 ** 3;
 /** On a small volume it does so at this share of the free room, but not below `bytesMin`. */
 const roomShare = 1 / 8;
 const bytesMin = 1024 ** 2;
 
+function rotate(path: string, bytesMax: number): boolean {
+  const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+  if (size < bytesMin || size < Math.min(bytesMax, roomShare * freeBytesAt(path))) return false;
+  renameSync(path, `${path}.1`);
+  return true;
+}
+
 /** Rotates the access log by size, in case no external tool does. Returns whether it did: then the balancers must open the new file. */
 export function rotateAccessLog(path: string, warn: (message: string) => void): boolean {
   try {
-    const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-    if (size < bytesMin || size < Math.min(bytesMax, roomShare * freeBytesAt(path))) return false;
-    renameSync(path, `${path}.1`);
-    return true;
+    return rotate(path, accessBytesMax);
   } catch (error) {
     warn(`${path} cannot be rotated: ${reasonOf(error)}`);
     return false;
   }
 }
 
+/** Adds each line of `text` to the supervisor's own output file, after its time and level. On a full disk the lines are lost. */
+export function logForSupervisor(runDir: string, level: LogLevel, text: string): void {
+  const path = join(runDirectoryAt(runDir).logs, 'supervisor.log');
+  const lines = text.split('\n').map((line) => `${new Date().toISOString()} ${level} ${line}\n`);
+  attempt(() => rotate(path, fileBytesMax), false);
+  attempt(() => appendFileSync(path, lines.join(''), { mode: 0o600 }), undefined);
+}
+
 /**
- * Writes an uncaught exception to `path`, and changes nothing else: Node prints it too and exits with 1, and the workers and balancers go
+ * Logs an uncaught exception, and changes nothing else: Node prints it too and exits with 1, and the workers and balancers go
  * on with the last view. Returns the function that removes the handler.
  */
-export function keepCrashLog(path: string): () => void {
+export function keepCrashLog(runDir: string): () => void {
   const write = (error: unknown, origin: string) => {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    try {
-      appendFileSync(path, `${new Date().toISOString()} ${origin}: ${text}\n`, { mode: 0o600 });
-    } catch {
-      // The disk may be the cause. Node still prints the error.
-    }
+    logForSupervisor(runDir, 'error', `${origin}: ${text}`);
   };
   process.on('uncaughtExceptionMonitor', write);
   return () => process.off('uncaughtExceptionMonitor', write);

@@ -27,7 +27,7 @@ const readBytesMax = 256 * 1024;
 const burstBytesMax = 6 * 1024 * 1024;
 const all = Number.MAX_SAFE_INTEGER;
 /** A file above this is copied to `<name>.1` and truncated. */
-const fileBytesMax = 64 * 1024 * 1024;
+export const fileBytesMax = 64 * 1024 * 1024;
 /** On a small volume a file is rotated sooner: all files together, without their copies, get this share of the free room. */
 const roomShare = 1 / 8;
 /** Nor is it rotated below this size, unless the volume is full. */

@@ -1,16 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { Session } from 'node:inspector';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { isAdopted } from '../app-sessions/memory-stores.ts';
+import { listEsModules, packageOf } from '../process/app-modules.ts';
 import type { LoadedModule } from '../process/loaded-modules.ts';
 import type { MemoryFindings } from './memory-findings.ts';
 import { knownPackages, memorystore, socketAdapter } from './package-table.ts';
 
 type AnyFunction = (...args: unknown[]) => unknown;
-
-/** The package that a path or file URL belongs to, or an empty string. */
-export const packageOf = (file: string): string => /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? '';
 
 /** Calls `observe` before the function at `path` runs, until it returns true. Does nothing if there is no such function. */
 export function observeCalls(root: unknown, path: string, observe: (self: never, args: never) => boolean): void {
@@ -53,10 +50,7 @@ export class LoadedPackages {
     else this.#watch(name, file, module.exports);
   }
 
-  /**
-   * Node 20 has no hook for ES modules but a loader thread, so the inspector lists them, once. That takes about 70 µs for each loaded module,
-   * and is left out unless such a package is installed.
-   */
+  /** Listing the modules takes time, so it is done once, and only if such a package is installed. */
   async findEsModules(): Promise<void> {
     const folders = createRequire(this.#entry).resolve.paths('any') ?? [];
     const isInstalled = (name: string): boolean => folders.some((folder) => existsSync(join(folder, name)));
@@ -122,16 +116,6 @@ export class LoadedPackages {
       },
     });
   }
-}
-
-export function listEsModules(): readonly string[] {
-  const urls: string[] = [];
-  const session = new Session();
-  session.on('Debugger.scriptParsed', ({ params }) => params.isModule && urls.push(params.url));
-  session.connect();
-  session.post('Debugger.enable');
-  session.disconnect();
-  return urls;
 }
 
 /** The nearest package.json. */

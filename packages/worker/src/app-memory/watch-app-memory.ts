@@ -1,10 +1,11 @@
 import { printable } from '@limpet/core';
 import { isAdopted } from '../app-sessions/memory-stores.ts';
 import type { SessionFindings } from '../app-sessions/session-findings.ts';
+import { packageOf } from '../process/app-modules.ts';
 import { onModuleLoaded } from '../process/loaded-modules.ts';
 import { OverwrittenFiles, watchFileWrites } from '../process/overwritten-files.ts';
 import { AccountGuard } from './account-guard.ts';
-import { LoadedPackages, observeCalls, packageOf } from './loaded-packages.ts';
+import { LoadedPackages, observeCalls } from './loaded-packages.ts';
 import type { MemoryFindings } from './memory-findings.ts';
 import { checkOwnStore } from './own-store-check.ts';
 import { dataFileRemedy } from './package-table.ts';

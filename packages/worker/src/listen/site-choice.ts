@@ -1,14 +1,11 @@
 import fs from 'node:fs';
-import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
-import { listEsModules, packageOf } from '../app-memory/loaded-packages.ts';
+import { appMentions } from '../process/app-modules.ts';
 
 // Saved before `watchFileWrites` wraps them, so that these files do not count as the app's data.
-const { readFileSync, realpathSync, renameSync, writeFileSync } = fs;
+const { readFileSync, renameSync, writeFileSync } = fs;
 
 /** `process.env.PORT`, `env['PORT']`, `const { PORT } = process.env` and `config.get('PORT')`, but not a constant with that name. */
 const readsPort = /env\??\.PORT\b|[([]\s*['"`]PORT['"`]|\bPORT\b[^;}]{0,200}\}\s*=\s*(?:process\.)?env\b/;
-const scannedFilesMax = 2_000;
 const otherPortsMax = 64;
 
 /** What workers of this run directory have seen. */
@@ -103,22 +100,4 @@ export class SiteChoice {
 
 export const mentionsPort = (source: string): boolean => readsPort.test(source);
 
-/** Whether the loaded files of the app's own package have code that reads PORT. That code may not have run yet. */
-export function appReadsPort(): boolean {
-  const orNothing = (read: () => string): string => {
-    try {
-      return read();
-    } catch {
-      return '';
-    }
-  };
-  const entry = orNothing(() => realpathSync(process.argv[1] ?? ''));
-  const hasMention = (file: string): boolean => mentionsPort(orNothing(() => readFileSync(file, 'utf8')));
-  if (hasMention(entry)) return true;
-  const commonJs = Object.keys(createRequire(import.meta.url).cache);
-  const modules = commonJs.includes(entry) ? [] : listEsModules().map((url) => orNothing(() => fileURLToPath(url)));
-  const limpetFolder = fileURLToPath(new URL('.', import.meta.url));
-  const isOwn = (file: string): boolean =>
-    /\.[cm]?[jt]sx?$/.test(file) && packageOf(file) === packageOf(entry) && !file.startsWith(limpetFolder);
-  return [...commonJs, ...modules].filter(isOwn).slice(0, scannedFilesMax).some(hasMention);
-}
+export const appReadsPort = (): boolean => appMentions(readsPort);

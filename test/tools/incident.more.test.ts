@@ -1,0 +1,107 @@
+import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { fetchOnce } from '../support/client.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { operate } from '../support/operate.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+// The tests share one cluster, and each goes on where the one before it has ended.
+
+const folder = temporaryFolder();
+function save(name: string, text: string): void {
+  mkdirSync(dirname(join(folder, name)), { recursive: true });
+  writeFileSync(join(folder, name), text);
+}
+
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  save('routes.mjs', "export default 'a';");
+  save('words.json', '"a"');
+  save('node_modules/library/index.js', "module.exports = 'a';");
+  save(
+    'app.mjs',
+    `import { createServer } from 'node:http';
+    import { createRequire } from 'node:module';
+    import library from 'library';
+    import routes from './routes.mjs';
+    const words = createRequire(import.meta.url)('./words.json');
+    createServer((req, res) => {
+      if (req.url === '/crash') throw new TypeError('no such order');
+      res.end(routes + words + library);
+    }).listen(process.env.PORT);`,
+  );
+  cluster = await startClusterForFile({ folder, app: 'app.mjs', nodes: 2 });
+});
+afterAll(endClusters);
+
+const served = async (): Promise<string> => (await fetchOnce(cluster.url)).body;
+const pids = async () => (await cluster.status()).nodes.map(({ pid }) => pid);
+
+describe('limpet reload', () => {
+  test('restarts nothing if only a file has changed that the app has not loaded, and names limpet restart', async () => {
+    const before = await pids();
+    save('unused.mjs', '');
+    expect(await operate(cluster, 'reload')).toMatch(/nothing has changed\n.*limpet restart/);
+    expect(await pids()).toEqual(before);
+  });
+
+  test.each([
+    ['routes.mjs', "export default 'b';", 'baa'],
+    ['words.json', '"b"', 'bba'],
+    ['node_modules/library/index.js', "module.exports = 'b';", 'bbb'],
+  ])('returns when the new %s is served, even if that has an old date', async (name, text, body) => {
+    save(name, text);
+    utimesSync(join(folder, name), 0, 0);
+    expect(await operate(cluster, 'reload')).toContain(`${name} has changed`);
+    expect(await served()).toBe(body);
+  });
+
+  test('fails while a node does not start, and succeeds when the missing file is there', async () => {
+    save('routes.mjs', "export { default } from './later.mjs';");
+    const failed = await runLimpet(['reload'], { folder });
+    expect(failed).toMatchObject({ code: 1, stderr: expect.stringContaining('later.mjs') });
+    expect(await served()).toBe('bbb');
+    save('later.mjs', "export default 'c';");
+    expect(JSON.parse(await operate(cluster, 'reload', '--json')).differences).toMatchObject([{ option: 'code' }]);
+    expect(await served()).toBe('cbb');
+  });
+
+  test('does not load the code that a rollback has withdrawn, and names the commands that do', async () => {
+    save('later.mjs', "export default 'd';");
+    await operate(cluster, 'deploy', '--over', '0s', '--keep-old', '1h');
+    await operate(cluster, 'rollback');
+    expect(await operate(cluster, 'reload')).toMatch(/later\.mjs has changed.*limpet deploy or limpet restart/);
+    expect(await served()).toBe('cbb');
+  });
+});
+
+describe('limpet logs', () => {
+  test("shows each operation that limpet start has printed, and a death after the app's last words", async () => {
+    const { nodes } = await cluster.settled();
+    await fetchOnce(`${cluster.url}/crash`, { method: 'POST' });
+    await waitUntil(() => cluster.events.some(({ event }) => event === 'death'));
+    const lines = (await operate(cluster, 'logs', '--lines', '1000', '--raw')).split('\n');
+    const printed = cluster.events.flatMap(({ event, msg }) => (event === 'operation' ? String(msg) : []));
+    expect(printed.join()).toMatch(/was restarted.*v2/);
+    expect(lines.filter((line) => printed.includes(line))).toEqual(printed);
+    expect(lines.join('\n')).toMatch(
+      new RegExp(`TypeError: no such order\n[^]*^(?:${nodes.map(({ id }) => id).join('|')}) died \\(exit 1\\)$`, 'm'),
+    );
+  });
+
+  test('goes on in a new file when the old one is deleted, and shows time and level after the stop', async () => {
+    const [node] = (await cluster.settled()).nodes;
+    rmSync(join(cluster.runDir, 'logs', 'supervisor.log'));
+    await operate(cluster, 'kill', node?.id ?? '');
+    expect((await runLimpet(['start', 'app.mjs'], { folder })).code).toBe(1);
+    await cluster.stop();
+    const shown = await operate(cluster, 'logs', 'supervisor');
+    expect(shown).toMatch(
+      /^[\d-]{10} [\d:.]{12} warn {2}supervisor n\d died \(SIGKILL\)$[\s\S]*supervisor stopped after/m,
+    );
+    // The refused start was not this cluster's.
+    expect(shown).not.toContain('[LIMPET_');
+  });
+});
