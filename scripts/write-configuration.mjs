@@ -84,7 +84,7 @@ const guides = {
 /** The page explains times, sizes and names once, so their examples are left out. */
 const allowedOf = (reader) =>
   reader.allowed
-    .replace(/, such as (?:500ms|512), [^,]+,? (?:30m )?or (?:12h|10m)/, '')
+    .replace(/, such as (?:(?:500ms|10s|30m|12h|512m?|16k|10m|2g)\b(?:, | or )?)+/, '')
     .replace(/ \(letters, digits and \S+\)/, '')
     .replace(/^a name of letters, digits and \S+$/, 'a name')
     .replace('a whole number from ', '');

@@ -14,7 +14,6 @@ const warningsOf = ({ events }: SpawnedCluster): string[] =>
   events.flatMap(({ event, msg }) => (event === 'warning' ? String(msg) : []));
 const linesOf = async (cluster: SpawnedCluster): Promise<string[]> => Reflect.get(await cluster.status(), 'appMemory');
 const subjectsOf = async (cluster: SpawnedCluster) => (await linesOf(cluster)).map((line) => line.split(':')[0]).sort();
-const ownMemory = 'each node has its own memory';
 
 async function startAccounts(kind: string) {
   const cluster = await startCluster({ app: accountsApp, nodes: 1, env: { ACCOUNTS: kind, SECRET: 'fixed' } });
@@ -126,7 +125,7 @@ describe('the report on what an app keeps in each process', () => {
 
   test('has the packages that are used, in the banner or as one warning each, and in the status', async () => {
     const cluster = await start(2);
-    const atStart = [ownMemory, 'lowdb', 'node-cron'];
+    const atStart = ['lowdb', 'node-cron'];
     const { appMemory } = await waitUntil(
       () => cluster.events.find(({ event }) => event === 'ready') as { appMemory: string[] },
     );
@@ -155,16 +154,12 @@ describe('the report on what an app keeps in each process', () => {
       'node_modules/keycloak-connect/index.js': '',
       'app.mjs': `import 'keycloak-connect'; import http from 'node:http'; http.createServer().listen(process.env.PORT);`,
     });
-    expect(await subjectsOf(await startCluster({ ...app, nodes: 2 }))).toEqual([
-      ownMemory,
-      'ghost',
-      'keycloak-connect',
-    ]);
+    expect(await subjectsOf(await startCluster({ ...app, nodes: 2 }))).toEqual(['ghost', 'keycloak-connect']);
   });
 
-  test('has one line for an ordinary app', async () => {
+  test('has no line for an ordinary app', async () => {
     const cluster = await startCluster({ app: accountsApp, nodes: 2, env: { ACCOUNTS: 'file', SECRET: 'fixed' } });
     await fetch(`${cluster.url}/join/ann`, { method: 'POST' });
-    expect(await linesOf(cluster)).toEqual([expect.stringMatching(/^each node has its own memory.*--nodes 1$/)]);
+    expect(await linesOf(cluster)).toEqual([]);
   });
 });

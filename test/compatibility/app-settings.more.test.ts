@@ -52,7 +52,7 @@ describe('an app that comes from pm2', () => {
         .map(({ level, msg }) => `${level} ${msg}`)
         .sort(),
     ).toEqual([
-      expect.stringMatching(/^info .*headersTimeout to 621000.* --head-time 621s$/),
+      expect.stringMatching(/^info .*headersTimeout to 621000.* --header-timeout 621s$/),
       expect.stringMatching(/^info .*keepAliveTimeout to 620000.* --keep-alive 620s$/),
       expect.stringMatching(/^warn .*maxHeadersCount to 50.* set --header-lines 50$/),
     ]);

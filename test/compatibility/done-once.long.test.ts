@@ -8,7 +8,8 @@ import { waitUntil } from '../support/wait-until.ts';
 const appOf = (name: string): string => fileURLToPath(new URL(`../apps/starting/${name}.cjs`, import.meta.url));
 
 test('commands say when no worker has started with NODE_APP_INSTANCE 0, or two have, and their remedy works', async () => {
-  const cluster = await startCluster({ nodes: 2 });
+  const app = fileURLToPath(new URL('../fixtures/instance-app.mjs', import.meta.url));
+  const cluster = await startCluster({ app, nodes: 2 });
   const noteOf = async (...words: string[]) => /^note: (.*)/m.exec(await operate(cluster, ...words))?.[1] ?? null;
   expect(await noteOf('drain', 'n1')).toMatch(/^no running worker has started with .* run limpet restart n2$/);
   await waitUntil(() => cluster.output().includes('no running worker has started with'));
@@ -16,8 +17,15 @@ test('commands say when no worker has started with NODE_APP_INSTANCE 0, or two h
   expect(await noteOf('undrain', 'n1')).toMatch(/^the workers of n1, n2 have each started .* run limpet restart n2$/);
   expect(await operate(cluster, 'status')).toContain('have each started with NODE_APP_INSTANCE 0');
   expect(await noteOf('restart', 'n2')).toBeNull();
-  expect(await noteOf('deploy', '--keep-old', '1h', '--over', '0s')).toMatch(/n1, n3 .* run limpet canary recall v1$/);
+  expect(await noteOf('deploy', '--keep-old', '1h', '--over', '0s')).toMatch(/n1, n3 .* for as long as v1 is kept\. /);
   expect(await noteOf('canary', 'recall', 'v1')).toBeNull();
+});
+
+test('no command speaks of NODE_APP_INSTANCE to an app that does not read it', async () => {
+  const cluster = await startCluster({ nodes: 2 });
+  const said = [await operate(cluster, 'drain', 'n1'), await operate(cluster, 'undrain', 'n1')];
+  said.push(await operate(cluster, 'deploy', '--keep-old', '1h', '--over', '0s'), await operate(cluster, 'status'));
+  expect(said.join() + cluster.output()).not.toContain('NODE_APP_INSTANCE');
 });
 
 test.each([

@@ -11,7 +11,7 @@ const app = fileURLToPath(new URL('../../packages/demo/dist/app.js', import.meta
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  cluster = await startClusterForFile({ app, nodes: 2, env: { PORT: '3000' } });
+  cluster = await startClusterForFile({ app, nodes: 2, env: { PORT: '3000', WEB_CONCURRENCY: '3' } });
 });
 afterAll(endClusters);
 
@@ -26,6 +26,27 @@ async function signIn(url: string): Promise<Client> {
 
 test('says that PORT is not the port that is served', () => {
   expect(cluster.output()).toMatch(/PORT is 3000, .*--port 3000/);
+});
+
+test('says that WEB_CONCURRENCY is not the number of nodes', () => {
+  expect(cluster.output()).toMatch(/WEB_CONCURRENCY is 3, .*runs 2 nodes.*--nodes 3/);
+});
+
+test('says at the first start that the nodes share no variables, and not in the status', async () => {
+  expect(cluster.output()).toContain('share no variables');
+  expect((await limpet('status')).stdout).not.toContain('--nodes 1');
+});
+
+test.each([
+  ['stop all', 'Leave it out: limpet stop acts on the whole cluster'],
+  ['restart all', 'Leave it out: limpet restart acts on the whole cluster'],
+  ['reload shop', 'Leave it out: limpet reload acts on the whole cluster'],
+  ['logs shop', 'Leave it out: limpet logs acts on the whole cluster'],
+  ['stop n1', 'To stop one node, run limpet drain n1'],
+  ['start --name shop app.js', 'unknown option --name: leave it out, because a cluster has no name'],
+  ['kill -9 n1', 'unknown option -9: leave it out'],
+])('says what to type in place of "%s"', async (line, advice) => {
+  expect(await limpet(...line.split(' '))).toMatchObject({ code: 2, stderr: expect.stringContaining(advice) });
 });
 
 test('finds the cluster from a subfolder, and lists the nodes when kill names none', async () => {

@@ -6,7 +6,7 @@ import { type FlagKind, parseArguments } from './command-line/arguments.ts';
 import type { Command, ExitCode, Invocation } from './command-line/command.ts';
 import { clientOptions, connect, usageError } from './command-line/command.ts';
 import { type CommandGroups, formatCommandHelp, formatHelp } from './command-line/help.ts';
-import { adviseCommand } from './command-line/other-spellings.ts';
+import { adviseCommand, adviseWord } from './command-line/other-spellings.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -158,7 +158,8 @@ export function readCommandLine([name = 'help', ...others]: readonly string[]): 
   const [least, most] = command.words;
   const wrong = [...problems];
   if (words.length < least) wrong.push(`limpet ${command.name} needs ${command.wordName}: limpet ${command.usage}`);
-  for (const word of words.slice(most)) wrong.push(`"${word}" is an unexpected argument: limpet ${command.usage}`);
+  for (const word of words.slice(most))
+    wrong.push(`"${word}" is an unexpected argument${adviseWord(name, word) || `: limpet ${command.usage}`}`);
   return { command, words: words.slice(0, most), flags, rest, problems: wrong };
 }
 

@@ -1,4 +1,7 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerSettings } from '@limpet/core';
+import { contextOf } from './admission/worker-request.ts';
 import type { ControlClient } from './control/control-client.ts';
 import { watchHopCount } from './http/proxy-trust.ts';
 import { findChangedModule } from './process/app-modules.ts';
@@ -24,6 +27,7 @@ export function startAppReports(
     pids = tied;
     sendChildren();
   });
+  watchFirstResponses(() => control.send({ kind: 'unavailable' }));
   control.onMessage((message) => {
     if (message.kind === 'check-modules')
       control.send({ kind: 'changed-module', sequence: message.sequence, file: findChangedModule() });
@@ -38,4 +42,18 @@ export function startAppReports(
     server = { ...chosen };
     sendSettings();
   };
+}
+
+/** Calls `onUnavailable` if a user gets 503 before any has got a status below 500. */
+function watchFirstResponses(onUnavailable: () => void): void {
+  const channel = 'http.server.response.finish';
+  const onFinish = (finished: unknown): void => {
+    const { request, response } = finished as { request: IncomingMessage; response: ServerResponse };
+    const { statusCode } = response;
+    if (contextOf(request) === null || (statusCode >= 500 && statusCode !== 503)) return;
+    // Node 20 skips the next subscriber if one leaves while a message is published.
+    queueMicrotask(() => unsubscribe(channel, onFinish));
+    if (statusCode === 503) onUnavailable();
+  };
+  subscribe(channel, onFinish);
 }

@@ -17,6 +17,7 @@ import { proveGate } from './admission/gate-proof.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
 import { MemoryFindings } from './app-memory/memory-findings.ts';
+import { viteSocket } from './app-memory/package-table.ts';
 import { watchAppMemory } from './app-memory/watch-app-memory.ts';
 import { startAppReports } from './app-reports.ts';
 import { prepareLazyFramework } from './app-sessions/lazy-frameworks.ts';
@@ -40,6 +41,7 @@ import { awaitReadyPath } from './listen/ready-check.ts';
 import { appReadsPort, SiteChoice } from './listen/site-choice.ts';
 import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
+import { appMentions } from './process/app-modules.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { closeDebuggerAtExit, markHeapSnapshots } from './process/debugging.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
@@ -309,19 +311,21 @@ function reportReadiness(
   const ownsEarlyConnections = welcome.store.includes('://');
   const findEsModules = watchAppMemory(memory, findings, { ownFolders, ownsEarlyConnections });
   let startMemoryBytes: number | undefined;
+  let readsInstance: boolean | undefined;
   const earlySocket = welcome.readyPath || welcome.waitReady ? new EarlySocket() : null;
   const readiness = new Readiness(welcome.waitReady, () => {
     earlySocket?.close();
     findEsModules();
     start.stopYielding();
     flushCompileCache();
+    readsInstance ??= appMentions(/NODE_APP_INSTANCE/);
     startMemoryBytes ??= process.memoryUsage.rss();
     control.send({
       kind: 'ready',
       memoryBytes: startMemoryBytes,
       notes: notes.all,
       askedPort: askedPort(),
-      startInstance: start.instance,
+      ...(readsInstance && { startInstance: start.instance }),
     });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
@@ -359,7 +363,7 @@ interface ListenParts {
 
 /** Makes the server of the app's site listen on this node's socket. */
 function interceptListen(
-  { run, control, running, endpoint, stopper }: ConnectedWorker,
+  { run, control, running, endpoint, stopper, memory }: ConnectedWorker,
   { admission, readiness, earlySocket, ownPorts, notes }: ListenParts,
 ): ReturnType<typeof patchListen> {
   const { node, incarnation } = run;
@@ -390,6 +394,7 @@ function interceptListen(
     report: (text) => announce(notes, text),
     reportOnce: (subject, text) => new PortMarker(run.sockets, `said-${subject}`).make() && print(text),
     ownPorts,
+    hotReloads: () => memory.add('vite', viteSocket),
     configured: startAppReports(control),
     chosen: (server) => {
       // The app may close its server itself, as on a signal that a service manager sends to every process.

@@ -34,6 +34,8 @@ test.each([
   ['session', 'eyJ2aWV3cyI6MSwidXNlciI6IkFubmEifQ=='],
   ['koa.sess.sig', 'Yr3kz0aDZ4xq0nS1bH8cVh2m9pE'],
   ['auth', 'Fe26.2*1*a4c9b3d5*Xv8kQ2mN4pL7*Zr3tY6'],
+  ['authjs.callback-url', 'http%3A%2F%2Flocalhost%3A3000'],
+  ['returnTo', '%2Fshop%2Fcart%3Fstep%3D2'],
   ['_csrf', 'Yr3kz0aDZ4xq0nS1bH8cVh2m'],
   ['limpet-version', 'AWa3Yr3kz0aDZ4xq0nS1bH8cVh2m9pE7kQ1a'],
 ])('detects no id in %s=%s', (name, value) => {

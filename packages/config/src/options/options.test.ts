@@ -41,8 +41,8 @@ test('reads sizes with or without a unit, and refuses invalid ones and those out
   const read = (text: string) => resolve({ '--body-bytes': text }).settings.bodyBytes;
   expect(['0', '512', '16k', '10M', '1 g'].map(read)).toEqual([0, 512, 16_384, 10_485_760, 1_073_741_824]);
   expect(resolve({ '--head-bytes': '2m', '--cookie-bytes': '1.5', '--body-bytes': '-1' }).problems).toEqual([
-    '--head-bytes is 2m: expected a size from 1k to 1m, such as 512, 16k or 10m',
-    '--cookie-bytes is 1.5: expected a size from 256 to 1m, such as 512, 16k or 10m',
+    '--head-bytes is 2m: expected a size from 1k to 1m, such as 16k',
+    '--cookie-bytes is 1.5: expected a size from 256 to 1m, such as 512 or 16k',
     '--body-bytes is -1: expected 0 for no limit, or a size from 1 to 1024g, such as 512, 16k or 10m',
   ]);
 });
@@ -70,7 +70,7 @@ test('reports every mistake with its value, its place and what is allowed', () =
     'LIMPET_PORT (environment) is 70000: expected a whole number from 0 to 65535',
     '"copies" in /a/limpet.config.json is 4: expected a whole number from 1 to 3',
     '"trustProxy" in /a/limpet.config.json is ["10.0.0.0/33"]: expected addresses, networks or loopback, linklocal, uniquelocal, such as 10.0.0.0/8 or ::1, with commas between them',
-    '--idle is soon: expected a time from 1s to 8760h, such as 500ms, 10s, 30m or 12h',
+    '--idle is soon: expected a time from 1s to 8760h, such as 10s, 30m or 12h',
   ]);
 });
 
@@ -92,7 +92,7 @@ test('adjusts the default of idle or absolute to the one that is set', () => {
 
 test('reports every conflict between options', () => {
   const { problems } = resolve({ '--idle': '2x', '--http2': '' }, {}, fileOf({ proxyProtocol: 'on' }));
-  expect(problems).toEqual(['--idle is 2x: expected a time from 1s to 8760h, such as 500ms, 10s, 30m or 12h']);
+  expect(problems).toEqual(['--idle is 2x: expected a time from 1s to 8760h, such as 10s, 30m or 12h']);
   const both = { '--idle': '13h', '--absolute': '12h' };
   expect(resolve({ ...both, '--http2': '' }, {}, fileOf({ proxyProtocol: 'on' })).problems).toEqual([
     'idle (13h) is longer than absolute (12h): a session would never end by being idle',
@@ -235,7 +235,7 @@ test('reads a hang-kill of 0 as never, and refuses one so short that it would ki
   expect(settings.hangKill).toBe(0);
   expect(resolve().settings.hangKill).toBe(30_000);
   expect(resolve({ '--hang-kill': '500ms' }).problems).toEqual([
-    '--hang-kill is 500ms: expected 0 for never, or a time from 2s to 1h, such as 500ms, 10s, 30m or 12h',
+    '--hang-kill is 500ms: expected 0 for never, or a time from 2s to 1h, such as 10s or 30m',
   ]);
 });
 

@@ -62,6 +62,13 @@ export const share: OptionReader<number> = {
   },
 };
 
+/** `, such as 10s or 30m`, with only those examples that are in the range. */
+function suchAs(examples: string, parse: (text: string) => number | undefined, min: number, max: number): string {
+  const valid = examples.split(' ').filter((text) => Number(parse(text)) >= min && Number(parse(text)) <= max);
+  const shown = valid.slice(0, 3).join(', ');
+  return shown === '' ? '' : `, such as ${shown.replace(/, (?=\w+$)/, ' or ')}`;
+}
+
 /** Reads a time, in milliseconds. */
 export type DurationReader = OptionReader<number> & { readonly placeholder: '<time>' };
 
@@ -69,7 +76,7 @@ export const duration = (minMs: number, maxMs: number): DurationReader => ({
   ...single,
   placeholder: '<time>',
   unit: 'ms, s, m, h or d; a bare number is ms',
-  allowed: `a time from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, such as 500ms, 10s, 30m or 12h`,
+  allowed: `a time from ${formatDuration(minMs)} to ${formatDuration(maxMs)}${suchAs('500ms 10s 30m 12h', parseDuration, minMs, maxMs)}`,
   schema: { type: ['string', 'integer'], pattern: durationPattern, minimum: 0 },
   read(written) {
     const ms = parseDuration(textOf(written));
@@ -94,7 +101,7 @@ export const size = (minBytes: number, maxBytes: number): OptionReader<number> =
   ...single,
   placeholder: '<size>',
   unit: 'k, m or g, in steps of 1024; a bare number is bytes',
-  allowed: `a size from ${formatSize(minBytes)} to ${formatSize(maxBytes)}, such as 512, 16k or 10m`,
+  allowed: `a size from ${formatSize(minBytes)} to ${formatSize(maxBytes)}${suchAs('512 16k 10m 512m 2g', parseSize, minBytes, maxBytes)}`,
   schema: { type: ['string', 'integer'], pattern: sizePattern, minimum: 0 },
   read(written) {
     const bytes = parseSize(textOf(written));

@@ -49,10 +49,14 @@ const changesShare = 0.15;
 /** One random UUID in about a thousand switches less often. */
 const randomUuid = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i;
 
+/** Where to go after a sign-in, as in `authjs.callback-url`. The escapes make a URL look random, but many users share it. */
+const isAddress = (name: string, value: string): boolean =>
+  /^https?(?::|%3A)/i.test(value) || (/^(?:\/|%2F)/i.test(value) && /url|redirect|return|callback/i.test(name));
+
 /** Whether a cookie value looks random. Session ids do, and values that many users share do not. */
 export function isLikelyId(name: string, value: string): boolean {
   if (value.length < cookieIdMin || value.length > cookieIdMax) return false;
-  if (otherNames.test(name) || isState(value)) return false;
+  if (otherNames.test(name) || isState(value) || isAddress(name, value)) return false;
   let changes = 0;
   let last = 0;
   for (let at = 0; at < value.length; at++) {

@@ -120,6 +120,8 @@ export const loadedFilesName = 'loaded-files';
 export interface LoadedFile {
   readonly path: string;
   readonly isCompiled: boolean;
+  /** `data`: the app has not loaded this JSON file, but written or deleted it. `vite`: it is a module of Vite. */
+  readonly role?: 'data' | 'vite';
 }
 
 /** The kind of process at a control link. `app` is a worker; a holder keeps the listening socket open. */
@@ -244,7 +246,7 @@ export type ToSupervisor =
       readonly memoryBytes?: number;
       readonly notes: readonly string[];
       readonly askedPort?: number | null;
-      /** The `NODE_APP_INSTANCE` with which the app began to run. */
+      /** The `NODE_APP_INSTANCE` with which the app began to run. Absent if its code does not name that variable. */
       readonly startInstance?: number;
     }
   /** From a worker: what the app has set on its server, and texts about other settings that do not have their effect. */
@@ -253,6 +255,8 @@ export type ToSupervisor =
   | { readonly kind: 'children'; readonly pids: readonly number[] }
   /** The process has had work since it last said so: the cluster is not idle. */
   | { readonly kind: 'active' }
+  /** The app has responded with 503 before its first good response, as an app does that listens before it can serve. */
+  | { readonly kind: 'unavailable' }
   /** The app has closed its server, and its process still runs. */
   | { readonly kind: 'closed' }
   /** The app has closed a server that had served users, and another one has taken its place. */

@@ -85,10 +85,11 @@ function describeTakeover({ id, sessions }: NodeStatus, { status, pairs }: Snaps
   const own = pairs
     .filter((pair) => pair.primary === id && pair.sessions > 0)
     .sort((a, b) => a.buddy.localeCompare(b.buddy, 'en', { numeric: true }));
-  if (own.length === 0) return `${held} The next process reads them from the session log.`;
+  const them = sessions.primary === 1 ? 'it' : 'them';
+  if (own.length === 0) return `${held} The next process reads ${them} from the session log.`;
   if (own.length > namesMax) return `${held} ${own.length} other nodes take them over from the session log.`;
   const shares = listOf(own.map((pair) => formatCount(pair.sessions)));
-  const take = own.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
+  const take = own.length === 1 ? `takes ${them} over` : `take over about ${shares} of them`;
   return `${held} ${listOf(own.map(({ buddy }) => buddy))} ${take}.`;
 }
 

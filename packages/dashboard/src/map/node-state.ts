@@ -24,11 +24,11 @@ export function stateOf(node: NodeStatus, { ring, lastDeaths, restarts }: Status
 }
 
 export const labelOf: Readonly<Record<NodeState, string>> = {
-  serving: 'serving',
+  serving: 'alive',
   joining: 'joining',
   starting: 'starting',
   reviving: 'restarting',
-  suspect: 'stalled',
+  suspect: 'suspect',
   paused: 'paused',
   leaving: 'draining',
   drained: 'drained',

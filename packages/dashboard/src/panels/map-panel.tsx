@@ -23,7 +23,7 @@ export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) 
       <ClusterMap snapshot={snapshot} chosen={node?.id ?? null} choose={choose} followed={followed} />
       {node === undefined ? (
         hasSessions ? (
-          <Legend followed={followed} leave={leave} />
+          <Legend followed={followed} leave={leave} hasBands={snapshot.pairs.length > 0} />
         ) : (
           <p class="legend">Sessions are stored outside the nodes.</p>
         )
@@ -43,7 +43,7 @@ export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) 
   );
 }
 
-function Legend({ followed, leave }: Pick<MapPanelProps, 'followed' | 'leave'>) {
+function Legend({ followed, leave, hasBands }: Pick<MapPanelProps, 'followed' | 'leave'> & { hasBands: boolean }) {
   return (
     <ul class="legend">
       <li>
@@ -55,6 +55,11 @@ function Legend({ followed, leave }: Pick<MapPanelProps, 'followed' | 'leave'>) 
       <li>
         <i class="guest" /> taken over from a dead node
       </li>
+      {hasBands && (
+        <li>
+          <i class="band" /> buddies: the wider the band, the more sessions they share
+        </li>
+      )}
       {followed !== null && (
         <li class="followed">
           <button type="button" class="quiet" onClick={leave}>

@@ -63,7 +63,7 @@ export class FileWatch {
 
   #watchLists(folder: string): FSWatcher | null {
     const read = (name: string | null): void => {
-      for (const { path } of readLoadedFiles(join(folder, name ?? ''))) this.#watchLoaded(path);
+      for (const { path, role } of readLoadedFiles(join(folder, name ?? ''))) if (!role) this.#watchLoaded(path);
     };
     try {
       mkdirSync(folder, { recursive: true, mode: 0o700 });

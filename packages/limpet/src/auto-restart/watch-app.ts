@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { dirname, extname, join, relative } from 'node:path';
 import type { Settings } from '@limpet/config';
-import { loadedFilesName } from '@limpet/core';
+import { type LoadedFile, loadedFilesName } from '@limpet/core';
 import type { Cluster } from '@limpet/supervisor';
 import { count, messageOf } from '../output/units.ts';
 import { findPackageFolder } from '../start/app-file.ts';
@@ -70,10 +70,14 @@ export class AppWatch {
     this.#files.close();
   }
 
-  async #restart(paths: ReadonlySet<string>): Promise<void> {
+  async #restart(changed: ReadonlySet<string>): Promise<void> {
     const { cluster, settings, hasDrainTime, log } = this.#options;
+    const { nodes } = cluster.status();
+    const loaded = nodes.flatMap(({ id }) => readLoadedFiles(join(listsOf(settings), id)));
+    const isServing = nodes.every(({ health, mode }) => health === 'alive' || mode === 'drain');
+    const paths = selectCauses(changed, loaded, isServing);
+    if (paths.size === 0) return;
     // Node need not be able to parse a file for the browser, or one that a loader compiles.
-    const loaded = cluster.status().nodes.flatMap(({ id }) => readLoadedFiles(join(listsOf(settings), id)));
     const parsed = new Set(loaded.filter(({ isCompiled }) => !isCompiled).map(({ path }) => path));
     const checked = [...paths].filter((path) => parsed.has(path)).slice(0, checkedMax);
     const errors = await Promise.all(checked.map(findSyntaxError));
@@ -94,6 +98,20 @@ export class AppWatch {
       log(`the change was not applied: ${messageOf(error)}`);
     }
   }
+}
+
+/**
+ * The changes that call for a restart. The app's own data does not. Vite replaces in the browser what the server has not loaded, and a
+ * restart would reload the page. But while a node is down, any file may be the one that it lacks.
+ */
+function selectCauses(changed: ReadonlySet<string>, loaded: readonly LoadedFile[], isServing: boolean): Set<string> {
+  const pathsOf = (role: LoadedFile['role']) =>
+    new Set(loaded.flatMap((file) => (file.role === role ? file.path : [])));
+  const [data, modules] = [pathsOf('data'), pathsOf(undefined)];
+  const isLeftToVite = isServing && pathsOf('vite').size > 0;
+  return new Set(
+    [...changed].filter((path) => !data.has(path) && (!isLeftToVite || modules.has(path) || isSettings(path))),
+  );
 }
 
 /** Watches the app's files from now on. `changed` resolves at the first change, or when `signal` aborts. */

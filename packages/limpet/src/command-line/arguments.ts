@@ -1,5 +1,5 @@
 import { suggest } from '@limpet/core';
-import { adviseFlag, findOwnFlag } from './other-spellings.ts';
+import { adviseFlag, findOwnFlag, takesValue } from './other-spellings.ts';
 
 /**
  * `switch` takes no value. `toggle` also accepts `=false` or a word such as `no`, to override a file. `value` takes one, and the last wins. `values` may be
@@ -40,7 +40,8 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
       problems.push(`unknown option ${flag}${adviseFlag(flag, known)}`);
       // Skip the unknown flag's value, or it would be reported again as an extra argument.
       const next = own[i + 1];
-      if (equals < 0 && next !== undefined && !next.startsWith('-') && nearIsValued(flag, known)) i++;
+      if (equals < 0 && next !== undefined && !next.startsWith('-') && (takesValue(flag) ?? nearIsValued(flag, known)))
+        i++;
       continue;
     }
     if (kind === 'switch') {

@@ -118,10 +118,11 @@ export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
 export const explainRemoval = (status: Status, name: string): string =>
   recallOf(status, name) ?? `${name} has been removed, and ${status.versions[0]?.name} serves its users`;
 
-/** The node that the command's first word names. */
-export function readNode(call: Invocation): string {
+/** The node that the command's first word names. `advice` ends the refusal of another word. */
+export function readNode(call: Invocation, advice = ''): string {
   const [word] = call.words;
   const node = word === undefined ? null : parseNodeId(word);
-  if (word !== undefined && node === null) throw usageError(`"${word}" is not a node: nodes are called n1, n2, …`);
+  if (word !== undefined && node === null)
+    throw usageError(`"${word}" is not a node: nodes are called n1, n2, …${advice}`);
   return node ?? '';
 }

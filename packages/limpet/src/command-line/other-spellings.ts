@@ -1,4 +1,4 @@
-import { didYouMean } from '@limpet/core';
+import { didYouMean, parseNodeId } from '@limpet/core';
 
 /** What pm2, docker, systemctl and frameworks call Limpet's commands. */
 const commands: Readonly<Record<string, readonly string[]>> = {
@@ -7,7 +7,7 @@ const commands: Readonly<Record<string, readonly string[]>> = {
   logs: ['log', 'tail'],
   start: ['run', 'serve', 'up'],
   stop: ['delete', 'down', 'quit', 'shutdown'],
-  'service install': ['startup', 'install', 'enable'],
+  'service install': ['startup', 'save', 'resurrect', 'install', 'enable'],
   'start <file> --preset development': ['dev', 'watch'],
   '--version': ['version', '-V'],
 };
@@ -25,11 +25,24 @@ const flags: Readonly<Record<string, readonly string[]>> = {
   '--max-memory': ['--max-memory-restart'],
   '--ready-timeout': ['--listen-timeout'],
   '--node-args': ['-r', '--require', '--import', '--interpreter-args'],
-  '--signal': ['-s', '-9'],
+  '--signal': ['-s'],
   '--for': ['--down', '--duration'],
 };
 
 const backgroundFlags = ['-d', '--daemon', '--detach', '--background'];
+
+/** Flags of other tools that Limpet has no use for, and why. */
+const needless: Readonly<Record<string, string>> = {
+  '--name': 'a cluster has no name, and commands find it by the folder in which it was started',
+  '--no-daemon': 'Limpet always stays in the foreground',
+  '--update-env': 'new workers always get the present values of --env-file',
+  '--nostream': 'limpet logs follows the output only with -f',
+  '-9': 'limpet kill sends SIGKILL unless you give --signal',
+};
+
+/** Whether the word after this unknown flag is its value. Undefined if the flag is none of those. */
+export const takesValue = (written: string): boolean | undefined =>
+  Object.hasOwn(needless, written) ? written === '--name' : undefined;
 
 const findOwn = (table: typeof flags, written: string): readonly string[] =>
   Object.keys(table).filter((own) => table[own]?.includes(written));
@@ -42,8 +55,19 @@ export const findOwnFlag = (written: string, known: ReadonlyMap<string, unknown>
 export function adviseFlag(written: string, known: ReadonlyMap<string, unknown>): string {
   if (backgroundFlags.includes(written) && known.has('--nodes'))
     return ': Limpet stays in the foreground. To run it in the background, use `limpet service install`, or `nohup limpet start … &`';
+  if (Object.hasOwn(needless, written)) return `: leave it out, because ${needless[written]}`;
   const own = findOwnFlag(written, known);
   return own === undefined ? didYouMean(written, known.keys()) : `: did you mean ${own}?`;
+}
+
+/** Commands with which pm2 takes `all`, or the name or number of an app. */
+const wholeCommands = ['stop', 'restart', 'reload', 'status', 'logs', 'top'];
+
+/** What follows the refusal of a command's argument. Empty if other tools have no such argument either. */
+export function adviseWord(command: string, word: string): string {
+  if (command === 'stop' && parseNodeId(word) !== null) return `. To stop one node, run limpet drain ${word}`;
+  if (!wholeCommands.includes(command) || parseNodeId(word) !== null) return '';
+  return `. Leave it out: limpet ${command} acts on the whole cluster of this folder`;
 }
 
 /** What follows "unknown command ls" in the message. `isPath`: a file or folder has that name. */

@@ -128,7 +128,7 @@ export async function runCluster(
     }
   });
 
-  const hintAtListen = hintWhenNotReady(first.settings, log.info);
+  const hintAtListen = hintWhenNotReady(first.settings, first.app?.file ?? '', log.info);
   const onEvent = (event: ClusterEvent): void => {
     // From its first event on, the log owns the terminal.
     screen.progress(null);

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { didYouMean, LimpetError } from '@limpet/core';
 import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '../command-line/command.ts';
+import { adviseWord } from '../command-line/other-spellings.ts';
 import { formatOutputEntry, type OutputEntry, parseJsonLine, parseOutputEntry } from '../output/log-entries.ts';
 
 /** Polling interval for `-f`. */
@@ -99,6 +100,6 @@ function choose(wanted: string | undefined, present: readonly string[], runDir: 
   if (present.length === 0) throw new LimpetError('LIMPET_NO_CLUSTER', { dir: runDir });
   if (wanted === undefined) return present.filter((name) => name !== 'access');
   if (present.includes(wanted)) return [wanted];
-  const problem = `there is no output of "${wanted}"${didYouMean(wanted, present)}; there are logs of ${present.join(', ')}`;
+  const problem = `there is no output of "${wanted}"${didYouMean(wanted, present)}; there are logs of ${present.join(', ')}${adviseWord('logs', wanted)}`;
   throw usageError(problem);
 }

@@ -2,6 +2,7 @@ import type { Status } from '@limpet/supervisor';
 import { clientCommand, connect, jsonFlag, printResult, usageError } from '../command-line/command.ts';
 import { readNode } from '../command-line/flag-values.ts';
 import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
+import { adviseWord } from '../command-line/other-spellings.ts';
 import { formatReload } from '../output/format-events.ts';
 import { count } from '../output/units.ts';
 
@@ -25,7 +26,7 @@ export const restart = clientCommand({
     const isRolling = call.words.length === 0;
     if (!isRolling && call.flags.has('--rolling'))
       throw usageError('--rolling restarts all nodes: leave out the node, or --rolling');
-    const node = isRolling ? null : readNode(call);
+    const node = isRolling ? null : readNode(call, adviseWord('restart', call.words[0] ?? '').slice(1));
     const isLeft = (restarts: readonly string[]) => (node === null ? restarts.length > 0 : restarts.includes(node));
     return runToCompletion(call, {
       question: 'restart',

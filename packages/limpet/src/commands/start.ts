@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import {
   commonOptions,
   findAppProblems,
@@ -22,12 +22,13 @@ import {
   type StartFacts,
   type StdoutLog,
 } from '../output/cluster-log.ts';
+import { withDatabaseRemedies } from '../output/database-remedies.ts';
 import { withLogFile } from '../output/file-log.ts';
-import { suggestCommands } from '../output/format-banner.ts';
+import { type NodeNoteFacts, suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
-import { withDatabaseRemedy } from '../service/refused-database.ts';
 import { resolveApp } from '../start/app-command.ts';
+import { readManifest } from '../start/app-file.ts';
 import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
 import { resolveLink } from '../start/release-link.ts';
@@ -39,7 +40,7 @@ export const start: Command = {
   usage: "start [<file or command>] [options] [-- the app's arguments]",
   summary: 'runs an app in several processes behind one port',
   about:
-    'Runs a file, a folder with a package.json, or a command such as npm start in several workers, with sessions that outlive them. The app listens on process.env.PORT. Without an argument, it runs the "app" of the configuration file, or balances the servers of --upstream or pools. Ctrl-C finishes running requests and exits 0; another, a second later, stops everything at once.',
+    'Runs a file, a folder with a package.json, or a command such as npm start in several workers, with sessions that outlive them. The app listens on process.env.PORT. Without an argument, it runs the "app" of the configuration file, or balances the servers of --upstream or pools, or else runs the start script of package.json. Ctrl-C finishes running requests and exits 0; another, a second later, stops everything at once.',
   words: [0, Number.POSITIVE_INFINITY],
   wordName: 'a file',
   options: optionNames,
@@ -68,7 +69,7 @@ export const start: Command = {
 };
 
 async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
-  const wanted = await readWanted(call);
+  const wanted = await readWanted(call, true);
   const endpoint = consumeEndpoint(process.env);
   const planner = await openPlanner(wanted, {
     folder: call.folder,
@@ -84,7 +85,7 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   };
   // The release in which the cluster was started may be deleted by now.
   const readAgain = () =>
-    readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) }).then(withNotes);
+    readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) }, wanted.app !== null).then(withNotes);
   return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen);
 }
 
@@ -97,10 +98,23 @@ async function refuseClients(call: Invocation): Promise<void> {
 const nothingToStart =
   'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081';
 
-async function readWanted(typed: Invocation): Promise<StartRequest & { readonly notes: readonly string[] }> {
+/** The start script of the folder's package.json, if it does not run Limpet itself. */
+function withStartScript(call: Invocation): Invocation {
+  const script = readManifest(call.folder)?.scripts?.start;
+  const isUsable = typeof script === 'string' && !/\blimpet(?:\.js)?\s/.test(script);
+  return isUsable ? { ...call, words: ['npm', 'start'] } : call;
+}
+
+/** `mayUseScript`: false for a reload of a cluster that has only pools, which must not get an app. */
+async function readWanted(
+  typed: Invocation,
+  mayUseScript: boolean,
+): Promise<StartRequest & { readonly notes: readonly string[] }> {
   const { settings, origins, file, notes } = await loadSettings(typed);
-  const call = withAppOfFile(typed, file);
+  const named = withAppOfFile(typed, file);
   const hasPools = planPools(settings).length > 0;
+  const isBare = named.words.length + named.rest.length === 0 && !hasPools;
+  const call = isBare && mayUseScript ? withStartScript(named) : named;
   const hasApp = call.words.length > 0 || (call.rest.length > 0 && !hasPools);
   if (!hasApp && !hasPools) throw usageError(nothingToStart);
   refuseProblems([...(hasApp ? findAppProblems(settings) : []), ...findUnusedFlags(settings, origins, hasApp)]);
@@ -125,21 +139,25 @@ async function openLog(
     nodes,
   });
   const writer = new LineWriter(1);
-  const portVariable = app === null ? undefined : { ...env, ...call.environment, ...app.env }.PORT;
-  const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries, portVariable };
+  const { logForSupervisor, signedUrl } = await import('@limpet/supervisor');
+  const variables = app === null ? {} : { ...env, ...call.environment, ...app.env };
+  const facts: StartFacts & NodeNoteFacts = {
+    ...{ version, upstreams, balancers, store: String(store), copies, tries },
+    portVariable: variables.PORT,
+    concurrencyVariable: variables.WEB_CONCURRENCY,
+    isFirstStart: !existsSync(join(settings.runDir, 'logs')),
+  };
   const service = call.environment.LIMPET_SERVICE_NAME;
   // A unit must not set `raw` itself: after a rollback it may start an earlier Limpet, which would refuse that.
   const isRaw = service !== undefined && /^(?:default|preset)/.test(origins.log);
   const kind = isRaw ? 'raw' : (settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json'));
   const hasJournal = isJournal(1, call.environment);
-  const { logForSupervisor, signedUrl } = await import('@limpet/supervisor');
   const finish = (own: ClusterLog): StdoutLog => {
     const log = kind === 'raw' ? withRawOutput(own, writer) : own;
     const printed = hasJournal ? withPriorities(log, writer) : log;
     const kept = withLogFile(printed, facts, (level, text) => logForSupervisor(settings.runDir, level, text));
     const filtered = filterByLevel(kept, settings.logLevel);
-    const whole = service === undefined ? filtered : withDatabaseRemedy(filtered, service);
-    return { ...whole, isBehind: () => writer.isBehind };
+    return { ...withDatabaseRemedies(filtered, service), isBehind: () => writer.isBehind };
   };
   if (kind === 'json' || (kind === 'raw' && !hasJournal && !call.screen.isTerminal)) {
     const { openJsonLog } = await import('../output/json-log.ts');

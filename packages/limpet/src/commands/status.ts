@@ -186,7 +186,7 @@ function formatReason({ id, health, mode, reason, givenUp }: ShownNode): readonl
   if (health === 'suspect') return [`${id} is suspect: ${reason}`];
   if (mode === 'drain') return [];
   if (givenUp) return [`${id} stays down: ${reason}`];
-  return [health === 'alive' ? `${id} was restarted: ${reason}` : `${id} is restarting: ${reason}`];
+  return [health === 'alive' ? `${id} is new, and ${reason}` : `${id} is restarting: ${reason}`];
 }
 
 /** The status points out sessions that use at least this share of a node's memory. */

@@ -1,6 +1,14 @@
 import type { AppSessions } from '@limpet/core';
 import { count } from './units.ts';
 
+/** What decides the notes on the number of nodes. */
+export interface NodeNoteFacts {
+  /** The variable WEB_CONCURRENCY, with which hosts and other managers set the number of processes. */
+  readonly concurrencyVariable?: string | undefined;
+  /** No cluster has run in this run directory before. */
+  readonly isFirstStart?: boolean;
+}
+
 export interface BannerFacts {
   readonly version: string;
   /** Number of nodes that serve. */
@@ -28,7 +36,10 @@ export interface BannerFacts {
 }
 
 /** The lines above `ready in 0.9 s`. */
-export function formatBanner(facts: BannerFacts, columns = Number.POSITIVE_INFINITY): readonly string[] {
+export function formatBanner(
+  facts: BannerFacts & NodeNoteFacts,
+  columns = Number.POSITIVE_INFINITY,
+): readonly string[] {
   const tries = `  try    ${facts.tries.join('   ·   ')}`;
   const head = [
     `limpet ${facts.version}`,
@@ -42,8 +53,28 @@ export function formatBanner(facts: BannerFacts, columns = Number.POSITIVE_INFIN
     ...formatAddresses(facts),
     ...(facts.redirectUrl === null ? [] : [`  http   ${facts.redirectUrl} redirects to https`]),
     ...(tries.length <= columns ? [tries] : facts.tries.map((command) => `  try    ${command}`)),
-    ...(facts.appMemory ?? []).map((line) => `  note   ${line}`),
+    ...[...explainNodes(facts), ...(facts.appMemory ?? [])].map((line) => `  note   ${line}`),
   ];
+}
+
+/** What a user may not expect of the number of nodes. */
+export function explainNodes({
+  nodes,
+  wanted = nodes,
+  concurrencyVariable = '',
+  isFirstStart,
+}: Pick<BannerFacts, 'nodes' | 'wanted'> & NodeNoteFacts): readonly string[] {
+  const asked = /^\s*\d{1,3}\s*$/.test(concurrencyVariable) ? Number(concurrencyVariable) : 0;
+  const notes: string[] = [];
+  if (wanted > 0 && asked > 0 && asked <= 256 && asked !== wanted)
+    notes.push(
+      `WEB_CONCURRENCY is ${asked}, but Limpet does not read it, and runs ${count(wanted, 'node')}. To run ${asked}, start with --nodes ${asked}.`,
+    );
+  if (isFirstStart && wanted > 1)
+    notes.push(
+      `The app runs in ${wanted} processes, which share no variables. If it keeps data for all users in a variable, start with --nodes 1.`,
+    );
+  return notes;
 }
 
 function formatAddresses(facts: BannerFacts): readonly string[] {

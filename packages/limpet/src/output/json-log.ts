@@ -2,7 +2,7 @@ import { printable } from '@limpet/core';
 import pino from 'pino';
 import type { LineWriter } from '../terminal/line-writer.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
-import { explainUnservedPort } from './format-banner.ts';
+import { explainNodes, explainUnservedPort, type NodeNoteFacts } from './format-banner.ts';
 import {
   formatDeath,
   formatDifferences,
@@ -35,7 +35,7 @@ function formatJson(value: object, fallback: object): string {
   }
 }
 
-export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
+export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFacts): ClusterLog {
   const log = createJsonLogger(writer);
   writer.onDropped = (message) => log.warn(message);
   // Not through pino, which would interpret some of the app's fields, such as `err`.
@@ -65,10 +65,11 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
         return log.info({ event: kind, ...fields }, formatReload(event.differences).join('\n'));
       }
       if (event.kind === 'ready') {
-        const { tries, portVariable, ...known } = facts;
+        const { tries, portVariable, concurrencyVariable, isFirstStart, ...known } = facts;
         const [head] = readyLines(facts, event);
         const unserved = explainUnservedPort({ ...facts, ...event });
         if (unserved !== null) log.info(unserved);
+        for (const note of explainNodes({ ...facts, nodes: event.wanted })) log.info(note);
         return log.info({ event: kind, ...known, ...fields }, `${head} · ready`);
       }
       const text = 'message' in event ? event.message : (formatPersistence(event) ?? kind);

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
 import { countNodes } from './format-banner.ts';
@@ -9,9 +10,15 @@ const printMs = 1_000;
 const hintAfterMs = 4_000;
 const reminderMs = 10_000;
 
+const backgroundHint =
+  "a program that never listens, such as a queue's worker, cannot be a node. To run it beside the site, see docs/running.md#a-background-worker";
+const backgroundNames = /worker|queue|job|cron|consumer|scheduler|bot\b/i;
+const neverListened = /did not listen on a port within|\(exit 0\) before it listened/;
+
 /** Returns a listener for events, which says what Limpet waits for if no worker is ready after a few seconds, and then how long is left. */
 export function hintWhenNotReady(
   { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
+  appFile: string,
   print: (line: string) => void,
 ): (event: ClusterEvent) => void {
   const what = [
@@ -21,15 +28,24 @@ export function hintWhenNotReady(
   ].join(' and ');
   const hint = `the app is not ready yet: Limpet waits until it ${what}, for ${formatAge(readyTimeout)} at most (--ready-timeout)`;
   let timer: NodeJS.Timeout | undefined;
+  let needsHint = true;
+  const hintAtBackground = (): void => {
+    if (needsHint) print(backgroundHint);
+    needsHint = false;
+  };
   const remindAt = (atMs: number, nowMs: number): void => {
     if (atMs >= readyTimeout) return;
     timer = setTimeout(() => {
       const left = formatTimeLeft(readyTimeout - atMs);
       print(nowMs === 0 ? hint : `the app is not ready yet, and has ${left} left (--ready-timeout)`);
+      if (backgroundNames.test(basename(appFile))) hintAtBackground();
       remindAt(atMs + reminderMs - (atMs % reminderMs), atMs);
     }, atMs - nowMs).unref();
   };
   return (event) => {
+    if (event.kind === 'node-ready') needsHint = false;
+    if ((event.kind === 'start-failed' || event.kind === 'node-failed') && neverListened.test(event.reason))
+      hintAtBackground();
     if (event.kind === 'starting' && event.nodes > 0) remindAt(hintAfterMs, 0);
     else if (['node-ready', 'ready', 'start-failed', 'all-failed', 'stopping'].includes(event.kind))
       clearTimeout(timer);

@@ -21,6 +21,7 @@ import {
   resolveAppFile,
   shown,
 } from './app-file.ts';
+import { explainPm2File } from './pm2-file.ts';
 import { findReleaseLink } from './release-link.ts';
 
 export interface AppCommand extends AppFile {
@@ -212,6 +213,9 @@ class CommandResolver {
 
   /** A file that the user or a script runs. Only its first bytes show whether it is for Node. */
   #executable(file: string, args: Words, words: Words): AppCommand {
+    this.#refusePm2File(file);
+    if (/\.(?:json|ya?ml)$/i.test(file))
+      throw this.#refuse(`${shown(file)} is not a Node program. If it has Limpet's settings, name it with --config`);
     const head = scriptEndingPattern.test(file) ? '' : readHead(file);
     const interpreter = /^#!\s*(?:\S*\/env\s+(?:-\S+\s+)*)?(?:\S*\/)?(\S+)/.exec(head)?.[1] ?? null;
     // A script may be valid for both the shell and Node. Its second line then is a comment for Node.
@@ -381,7 +385,13 @@ class CommandResolver {
     return this.#node([...preloads, ...(files.length === 0 ? ['.'] : files)], 'node');
   }
 
+  #refusePm2File(file: string): void {
+    const advice = explainPm2File(file);
+    if (advice !== null) throw this.#refuse(advice);
+  }
+
   #processManager(args: Words, name: string): AppCommand {
+    for (const word of args) this.#refusePm2File(resolve(this.#folder, word));
     const file = args.find((word) => scriptEndingPattern.test(word) && !word.includes('.config.')) ?? '<file>';
     throw this.#refuse(`${name} is ${launcher}: limpet start ${file} (docs/migration.md has the options)`);
   }

@@ -75,12 +75,12 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
     [[title, 'dim']],
     ...status.nodes.map((node): FrameLine => {
       const { id, health, sessions, mode, paused, leaving } = node;
-      const shownMode = paused ? 'paused' : leaving ? 'leaving' : mode;
+      const shownMode = paused ? 'paused' : leaving ? 'leaving' : mode === 'ready' ? '' : mode;
       return [
         [id === chosen ? ' ▸ ' : '   ', 'bold'],
         [id.padEnd(6), id === chosen ? 'bold' : undefined],
         [health.padEnd(10), healthStyles[health]],
-        [shownMode.padEnd(10), shownMode === 'ready' ? undefined : 'yellow'],
+        [shownMode.padEnd(10), 'yellow'],
         [String(sessions.primary).padStart(8)],
         [isWide ? String(sessions.buddy).padStart(8) : ''],
         [`${formatFigures(figures[id], isWide)}  `],

@@ -96,6 +96,9 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       replaceClosedWorker(cluster, worker);
       if (worker.hasClosedServer) markFormerServers(cluster, worker);
       return;
+    case 'unavailable':
+      worker.wasUnavailable = true;
+      return;
     case 'refusing':
       cluster.refusing = formatAddress({ id: node, incarnation });
       welcomeBalancers(cluster);

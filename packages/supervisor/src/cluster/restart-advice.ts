@@ -24,7 +24,7 @@ function adviseOnInstanceZero(cluster: ClusterContext): string | null {
   if (holder === undefined || rollout !== null || restarts.length > 0 || isEnding(cluster)) return null;
   const isFailing = failsToStart(holder);
   const running = workers.all.filter(({ slot, readyAt }) => readyAt !== null && desired.wants(slot.id));
-  // A worker of an earlier release does not report its number.
+  // A worker reports no number if its app does not read the variable, or if it is of an earlier release.
   if (running.length === 0 || running.some(({ startInstance }) => startInstance === null)) return null;
   if (!isFailing && !running.some(({ slot }) => slot === holder)) return null;
   const zeros = running.filter(({ startInstance }) => startInstance === 0);
@@ -37,11 +37,14 @@ function adviseOnInstanceZero(cluster: ClusterContext): string | null {
     return `no running worker has started with NODE_APP_INSTANCE 0, so ${job} does not run. ${remedy}`;
   }
   if (zeros.length === 1) return null;
-  const commands = surplus.slice(zeros.length === surplus.length ? 1 : 0).map(({ slot: { id } }) => {
-    const { name, kept } = versionAt(desired.now, id);
-    return kept === undefined ? `limpet restart ${id}` : `limpet canary recall ${name}`;
-  });
-  return `the workers of ${namesOf(zeros)} have each started with NODE_APP_INSTANCE 0, so ${job} runs in each of them. To leave one, run ${[...new Set(commands)].join(' and ')}`;
+  const twice = `the workers of ${namesOf(zeros)} have each started with NODE_APP_INSTANCE 0, so ${job} runs in each of them`;
+  const old = surplus.map(({ slot }) => versionAt(desired.now, slot.id)).find(({ kept }) => kept !== undefined);
+  if (old !== undefined)
+    return `${twice} for as long as ${old.name} is kept. An app that reads the variable each time the job is due runs it once`;
+  const commands = surplus
+    .slice(zeros.length === surplus.length ? 1 : 0)
+    .map(({ slot }) => `limpet restart ${slot.id}`);
+  return `${twice}. To leave one, run ${commands.join(' and ')}`;
 }
 
 /** Call when the app has closed its server in this worker, or has replaced it with another. */

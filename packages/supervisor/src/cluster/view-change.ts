@@ -78,6 +78,7 @@ export function joinWorker(cluster: ClusterContext, worker: WorkerProcess): void
     welcomeBalancers(cluster);
   }
   cluster.emit({ kind: 'node-ready', node: slot.id, incarnation, notes: worker.ports });
+  cluster.workers.checkMemory(worker);
   cluster.health.step(ready);
   stepMembership(cluster, { ...ready, versionSlot: versionAt(cluster.desired.now, slot.id).arm });
   cluster.workers.advance();

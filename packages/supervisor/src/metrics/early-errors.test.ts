@@ -8,12 +8,14 @@ const [old, fresh] = [
 ];
 
 /** `fresh` has just become ready. Before that, `old` has failed so many of 10 requests; null: it has had none. */
-function restart(oldErrors: number | null) {
+function restart(oldErrors: number | null, isWatched = false) {
   const totals = new Map<string, typeof noTraffic>();
   const warnings: string[] = [];
   const nodeTraffic = (node: string) => totals.get(node) ?? noTraffic;
-  const watch = new EarlyErrors({ responsesOf: nodeTraffic }, { readyPath: null, readyTimeoutMs: 60_000 }, (line) =>
-    warnings.push(line),
+  const watch = new EarlyErrors(
+    { responsesOf: nodeTraffic },
+    { readyPath: null, readyTimeoutMs: 60_000, watch: isWatched },
+    (line) => warnings.push(line),
   );
   const count = (node: string, errors: number): void => {
     const before = nodeTraffic(node);
@@ -41,7 +43,12 @@ test('finds a worker failing until it responds well once, and warns once', () =>
   const { respond, warnings } = restart(0);
   const verdicts = [10, 10, 3, 0, 10].map((errors, second) => respond(errors, 3_000 + 1_000 * second));
   expect(verdicts).toEqual(['failing', 'failing', 'failing', 'serving', 'serving']);
-  expect(warnings).toEqual([expect.stringContaining('--ready-path')]);
+  expect(warnings).toEqual(['n1 is new, and it responds with status 5xx']);
+});
+
+test('does not warn of errors in watch mode', () => {
+  const { respond, warnings } = restart(0, true);
+  expect([respond(10, 3_000), warnings]).toEqual(['failing', []]);
 });
 
 test('does not blame a new worker for errors that the old ones have too', () => {

@@ -8,10 +8,12 @@ export const evidenceMs = 10_000;
 /** A new worker is failing if its share of errors exceeds twice that of the older ones by this much. */
 const excessShare = 0.05;
 
-export const readyPathRemedy =
-  'If the app listens before it can serve, for example while it migrates its database, start Limpet with --ready-path <path>. Limpet then waits for that path before it sends users to a worker or starts other nodes';
+const readyPathRemedy =
+  'Its 503 suggests that the app listens before it can serve. With --ready-path <path>, a worker gets users only when that path responds without an error';
 
 type ResponseCounts = Pick<NodeTraffic, 'requests' | 'errors'>;
+
+type EarlyOptions = Pick<Config, 'readyPath' | 'readyTimeoutMs' | 'watch'>;
 
 type WorkerFigures = Pick<TrafficTotals, 'responsesOf'>;
 
@@ -19,6 +21,7 @@ interface WatchedWorker {
   readonly slot: { readonly id: string };
   readonly incarnation: number;
   readonly readyAt: number | null;
+  readonly wasUnavailable?: boolean;
 }
 
 /** `unheard`: its first responses are awaited. `failing`: it responds with 5xx where older workers do not. */
@@ -36,7 +39,7 @@ interface EarlyRecord {
 /** Finds new workers that listen but cannot serve yet. It only watches the responses to users, and sends no request itself. */
 export class EarlyErrors {
   readonly #figures: WorkerFigures;
-  readonly #options: Pick<Config, 'readyPath' | 'readyTimeoutMs'>;
+  readonly #options: EarlyOptions;
   readonly #warn: (message: string) => void;
   readonly #records = new WeakMap<WatchedWorker, EarlyRecord>();
   /** The latest responses of all workers. */
@@ -44,11 +47,7 @@ export class EarlyErrors {
   #respondedAtMs = Number.NEGATIVE_INFINITY;
   #hasWarned = false;
 
-  constructor(
-    figures: WorkerFigures,
-    options: Pick<Config, 'readyPath' | 'readyTimeoutMs'>,
-    warn: (message: string) => void,
-  ) {
+  constructor(figures: WorkerFigures, options: EarlyOptions, warn: (message: string) => void) {
     this.#figures = figures;
     this.#options = options;
     this.#warn = warn;
@@ -67,6 +66,8 @@ export class EarlyErrors {
       record.hasServed = isOld || counts.errors / counts.requests <= 2 * usualShare + excessShare;
       record.failedAtMs = record.hasServed ? null : nowMs;
       if (record.hasServed || this.#hasWarned || counts.errors < counts.requests) continue;
+      // In development, the app's own error says it all.
+      if (this.#options.watch && !worker.wasUnavailable) continue;
       this.#hasWarned = true;
       this.#warn(`${worker.slot.id} is new, and ${this.reasonOf(worker, nowMs)}`);
     }
@@ -83,7 +84,11 @@ export class EarlyErrors {
   /** Null unless the worker is failing. */
   reasonOf(worker: WatchedWorker | null, nowMs = performance.now()): string | null {
     if (worker === null || this.verdictOf(worker, nowMs) !== 'failing') return null;
-    return `it responds with status 5xx${this.#options.readyPath === null ? `. ${readyPathRemedy}` : ', although it has passed --ready-path'}`;
+    const failing = 'it responds with status 5xx';
+    if (!worker.wasUnavailable) return failing;
+    return this.#options.readyPath === null
+      ? `${failing}. ${readyPathRemedy}`
+      : `${failing}, although it has passed --ready-path`;
   }
 
   /** The responses since the last sample, if there were any. */

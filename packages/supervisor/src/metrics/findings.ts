@@ -78,8 +78,6 @@ export class AppSessionsWatch {
   }
 }
 
-const ownMemory =
-  "each node has its own memory: it misses changes to the app's variables at the others. If users must share them, start with --nodes 1";
 /** Lines that are remembered as warned of. Some have the name of a file. */
 const warnedMax = 200;
 
@@ -96,7 +94,7 @@ interface MemorySources {
 /** What the app keeps in each process beside its sessions, from the reports of its workers. */
 export class AppMemoryWatch {
   readonly #sources: MemorySources;
-  readonly #told = new Set([ownMemory]);
+  readonly #told = new Set<string>();
 
   constructor(sources: MemorySources) {
     this.#sources = sources;
@@ -108,7 +106,7 @@ export class AppMemoryWatch {
     const isSeveral = versions.flatMap(({ name, nodes }) => (name === rollout?.from ? [] : nodes)).length > 1;
     const found = this.#sources.workers.all.flatMap(({ stats }) => stats.appMemory ?? []);
     const lines = found.flatMap(({ text, withOneNode }) => (isSeveral || withOneNode ? text : []));
-    return [...new Set(isSeveral ? [ownMemory, ...lines] : lines)];
+    return [...new Set(lines)];
   }
 
   /** The lines that no earlier call has returned. */

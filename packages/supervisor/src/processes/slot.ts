@@ -63,7 +63,7 @@ export class WorkerProcess {
   isConnected = false;
   /** The `NODE_APP_INSTANCE` that it was sent last. */
   instance: number | null = null;
-  /** The `NODE_APP_INSTANCE` with which its app began to run; null until it reports that. */
+  /** The `NODE_APP_INSTANCE` with which its app began to run; null until it reports that, and if the app has no use for it. */
   startInstance: number | null = null;
   /** `replaced`: its app has closed its first server. `former`: it has not, but the app in another node has. */
   server: 'first' | 'replaced' | 'former' = 'first';
@@ -71,6 +71,8 @@ export class WorkerProcess {
   runsApp = false;
   /** When it was ready, on the monotonic clock; null before. */
   readyAt: number | null = null;
+  /** Its app has begun by responding with 503. */
+  wasUnavailable = false;
   /** The memory that it used when it became ready. */
   startMemoryBytes: number | undefined;
   /** Other ports of its app, and where they went. */

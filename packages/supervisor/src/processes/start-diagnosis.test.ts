@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { findRemedy, formatDirectStart } from './start-diagnosis.ts';
 
@@ -13,12 +14,19 @@ test.each([
 test.each([
   ['Error: listen EADDRINUSE: address already in use :::9464', 'a child process or a preload'],
   ['SyntaxError: TypeScript enum is not supported in strip-only mode', '--import tsx'],
-  ["Error: Cannot find module '/app/role' imported from /app/app.ts", '--import tsx'],
-])('has a remedy for "%s"', (error, remedy) => {
+  [`Error: Cannot find module '${join(import.meta.dirname, 'slot')}' imported from /app/app.ts`, '--import tsx'],
+  [`Error: Cannot find module '${join(import.meta.dirname, 'slot.js')}' imported from /app/app.ts`, '--import tsx'],
+  [`Error: Directory import '${join(import.meta.dirname, '..')}' is not supported imported from /app/app.ts`, 'tsx'],
+])('has a remedy for known error %#', (error, remedy) => {
   expect(findRemedy(error)).toContain(remedy);
 });
 
 test("has no remedy for the app's own errors", () => {
   expect(findRemedy('Error: listen EADDRINUSE: address already in use /run/app.sock')).toBeNull();
   expect(findRemedy("Error: Cannot find module '/app/role' imported from /app/app.js")).toBeNull();
+  // tsx would not find these either.
+  expect(findRemedy("Error: Cannot find module '/app/role' imported from /app/app.ts")).toBeNull();
+  expect(
+    findRemedy(`Error: Directory import '${import.meta.dirname}' is not supported imported from /a.ts`),
+  ).toBeNull();
 });

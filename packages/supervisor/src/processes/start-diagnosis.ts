@@ -92,18 +92,20 @@ export function formatDirectStart(
   return printable(`${start} ${args.length === 1 ? words[0] : `"node ${words.join(' ')}"`}`);
 }
 
-const remedies: readonly (readonly [RegExp, string])[] = [
-  [
-    // Limpet handles the app's own `listen`, which therefore never fails this way.
-    /EADDRINUSE.*:\d+$/,
-    'a child process or a preload of the app opens a port that Limpet cannot share between the nodes: start the server directly instead of its launcher, or import the preload in the first line of the app',
-  ],
-  [
-    /strip-only mode|(?:Cannot find module|Directory import) .* imported from .*\.[cm]?ts$/,
-    'Node by itself runs only a part of TypeScript. If the project needs tsx, install it and start with limpet start tsx <file>, or with --node-args "--import tsx"',
-  ],
-];
+/** Whether Node has refused an import that tsx would find: one without an ending, of a folder, or with `.js` for a TypeScript file. */
+function needsTsx(error: string): boolean {
+  const [, path] = /(?:Cannot find module|Directory import) '(\/.*?)'.* imported from .*\.[cm]?ts$/.exec(error) ?? [];
+  if (path === undefined) return false;
+  const endings = ['.ts', '.tsx', '.js'].flatMap((ending) => [path + ending, `${path}/index${ending}`]);
+  return [path.replace(/\.([cm]?)js$/, '.$1ts'), ...endings].some((file) => file !== path && existsSync(file));
+}
 
 /** What to do about the error that has ended a start, or null. */
-export const findRemedy = (error: string): string | null =>
-  remedies.find(([pattern]) => pattern.test(error))?.[1] ?? null;
+export function findRemedy(error: string): string | null {
+  // Limpet handles the app's own `listen`, which therefore never fails this way.
+  if (/EADDRINUSE.*:\d+$/.test(error))
+    return 'a child process or a preload of the app opens a port that Limpet cannot share between the nodes: start the server directly instead of its launcher, or import the preload in the first line of the app';
+  if (error.includes('strip-only mode') || needsTsx(error))
+    return 'Node by itself runs only a part of TypeScript. If the project needs tsx, install it and start with limpet start tsx <file>, or with --node-args "--import tsx"';
+  return null;
+}

@@ -7,6 +7,7 @@ import type { ExitStatus } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeOverdue, describeOverdueEnd, type OverdueStart, planOverdueStart } from './failed-starts.ts';
 import { workerLaunch } from './launch-specs.ts';
+import { findMemoryMisfit } from './memory-fit.ts';
 import { RunningChild, stopProcesses } from './running-child.ts';
 import { decideRuns, NodeSlot, WorkerProcess } from './slot.ts';
 import type { StartCause } from './spare-capacity.ts';
@@ -46,6 +47,7 @@ export class Workers {
   readonly #overdueFirsts = new Map<string, WorkerProcess>();
   #isStopping = false;
   #isHeld = false;
+  #hasWarnedOfMemory = false;
   /** Set while the next queued node waits for room. */
   #queueWait: { readonly sinceMs: number; readonly timer: NodeJS.Timeout } | null = null;
 
@@ -206,6 +208,15 @@ export class Workers {
     this.#overdueFirsts.delete(worker.slot.version.name);
     worker.slot.reason = null;
     worker.slot.expectsNewCode = false;
+  }
+
+  /** Call when a worker is ready, before the next ones start: the kernel may end the whole container without a word. */
+  checkMemory({ slot, running }: WorkerProcess): void {
+    if (this.#hasWarnedOfMemory) return;
+    const nodes = versionAt(this.#desired.now, slot.id).nodes.filter((id) => this.#desired.wants(id)).length;
+    const misfit = findMemoryMisfit(running.pid, nodes, this.#environment.options.balancers);
+    this.#hasWarnedOfMemory = misfit !== null;
+    if (misfit !== null) this.#environment.warn(misfit);
   }
 
   /** Frees the slot of a dead worker, and shows its last output. */

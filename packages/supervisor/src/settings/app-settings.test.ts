@@ -12,7 +12,7 @@ describe("a setting of the app's server", () => {
   test.each([
     [{ keepAliveTimeout: 620_000 }, { keepAliveMs: 620_000 }, '--keep-alive 620s'],
     [{ keepAliveTimeout: 0 }, { keepAliveMs: 3_600_000 }, '--keep-alive 3600s'],
-    [{ headersTimeout: 66_000 }, { headTimeMs: 66_000, firstByteMs: 66_000 }, '--head-time 66s'],
+    [{ headersTimeout: 66_000 }, { headTimeMs: 66_000, firstByteMs: 66_000 }, '--header-timeout 66s'],
     [{ requestTimeout: 30_000 }, { requestTimeMs: 30_000 }, '--request-time 30s'],
     [{ maxHeadersCount: 5_000 }, { headerLines: 1_000 }, '--header-lines 1000'],
   ])('applies: %j', (server, limits, flag) => {
@@ -24,7 +24,7 @@ describe("a setting of the app's server", () => {
 
   test.each([
     [{ keepAliveTimeout: 65_000 }, 'set --keep-alive 65s', false],
-    [{ headersTimeout: 2_000 }, 'set --head-time 2s', true],
+    [{ headersTimeout: 2_000 }, 'set --header-timeout 2s', true],
     [{ maxHeadersCount: 50 }, 'set --header-lines 50', true],
     [{ maxRequestsPerSocket: 10 }, 'has no option for it', true],
   ])('does not apply, and Limpet says so: %j', (server, remedy, isWarning) => {

@@ -1,4 +1,4 @@
-import type { Config } from '@limpet/config';
+import { type Config, flagOf, namesOf } from '@limpet/config';
 import type { ServerSettings } from '@limpet/core';
 
 /** What the balancers limit. */
@@ -18,11 +18,11 @@ const timeMsMax = 3_600_000;
 const headerLinesMax = 1_000;
 
 const replacements = {
-  keepAliveTimeout: { option: 'keepAlive', flag: '--keep-alive', max: timeMsMax },
-  headersTimeout: { option: 'headTime', flag: '--head-time', max: timeMsMax },
-  requestTimeout: { option: 'requestTime', flag: '--request-time', max: Number.MAX_SAFE_INTEGER },
-  maxHeadersCount: { option: 'headerLines', flag: '--header-lines', max: headerLinesMax },
-} as const satisfies Record<string, { option: LimitOption; flag: string; max: number }>;
+  keepAliveTimeout: { option: 'keepAlive', max: timeMsMax },
+  headersTimeout: { option: 'headTime', max: timeMsMax },
+  requestTimeout: { option: 'requestTime', max: Number.MAX_SAFE_INTEGER },
+  maxHeadersCount: { option: 'headerLines', max: headerLinesMax },
+} as const satisfies Record<string, { option: LimitOption; max: number }>;
 
 /**
  * Combines the options with what the apps have set on their servers. An option that the operator has given always wins. Otherwise a
@@ -36,7 +36,8 @@ export function planLimits(
   const { keepAliveMs, clientLimits, givenLimits, pools } = options;
   const notes: SettingNote[] = [];
   const choose = (name: keyof typeof replacements, own: number): number => {
-    const { option, flag, max } = replacements[name];
+    const { option, max } = replacements[name];
+    const flag = flagOf(namesOf(option)[0] ?? option);
     const values = servers.flatMap((server) => server[name] ?? []);
     if (values.length === 0) return own;
     const value = values.includes(0) ? 0 : Math.max(...values);

@@ -50,6 +50,11 @@ export const socketAdapter = messages(
   "import { limpetAdapter } from 'limpet/socket.io' and io.adapter(limpetAdapter()) (on several machines with --all-machines)",
 );
 
+export const viteSocket = orOneNode(
+  'only one node has its port for hot reloading, so the pages of the other nodes do not update',
+  "Give Vite the app's HTTP server with server: { middlewareMode: true, hmr: { server } } (docs/running.md#vite)",
+);
+
 export interface KnownPackage {
   readonly finding: MemoryFinding;
   /** Functions whose call shows that the app uses it so, as `[end of a file's name:]path in the exports`. Without them, loading it does. */

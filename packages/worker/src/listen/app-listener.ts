@@ -13,6 +13,7 @@ import {
 } from '../http/app-server.ts';
 import { divertSettings } from '../http/server-settings.ts';
 import { presentPeer } from '../http/shared-socket.ts';
+import { vitePattern } from '../process/app-modules.ts';
 import { type AppSocketPath, nativeListen, openServer } from './app-socket.ts';
 import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
 import type { ListenRequest } from './listen-arguments.ts';
@@ -31,6 +32,10 @@ interface ServerCandidate {
   /** Passes the connections of the node's socket to a server that does not listen there itself. */
   feeder: Server | null;
 }
+
+/** Call within `listen`. Vite's server for hot reloading answers every request with 426, and listens before the site does. */
+const isViteSocket = (server: Server): boolean =>
+  String(server.listeners('request')).includes('426') && vitePattern.test(String(new Error().stack));
 
 /** How long an app that has not served yet may be without a server. */
 const reopenAtStartMs = 5_000;
@@ -55,6 +60,8 @@ export interface AppListenerOptions {
   readonly closed?: () => void;
   /** Called when another server takes the place of a closed one that had served. */
   readonly replaced?: () => void;
+  /** Called when Vite opens a port of its own for hot reloading. */
+  readonly hotReloads?: () => void;
   /** Logs a line about one of the app's ports. */
   readonly report: (text: string) => void;
   /** Opens the app's other ports at the requested addresses. Without it they are open only on free loopback ports. */
@@ -99,6 +106,11 @@ export class AppListener {
   /** Replaces `net.Server.listen` for TCP ports. */
   listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
     const first = [this.#app, ...this.#candidates].find((candidate) => candidate?.asked.port === asked.port);
+    if (asked.port !== 0 && !this.#choice.isSite(asked.port) && isViteSocket(server)) {
+      this.#options.hotReloads?.();
+      this.#move(server, asked);
+      return;
+    }
     if (server instanceof HttpServer) this.#ports.set(server, asked.port);
     if (asked.port === 0) {
       Reflect.apply(nativeListen, server, args);

@@ -9,6 +9,9 @@ const { readFileSync, realpathSync, statSync } = fs;
 
 const scannedFilesMax = 2_000;
 
+/** Matches the path of a module of Vite. */
+export const vitePattern = /\/node_modules\/(?:rolldown-)?vite\/dist\//;
+
 /** The package that a path or file URL belongs to, or an empty string. */
 export const packageOf = (file: string): string => /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? '';
 

@@ -1,9 +1,14 @@
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
-import Module from 'node:module';
+import Module, { syncBuiltinESMExports } from 'node:module';
 import { dirname, isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { LoadedFile } from '@limpet/core';
+import { attempt, type LoadedFile } from '@limpet/core';
+import { vitePattern } from './app-modules.ts';
+import { toPath, wrap } from './overwritten-files.ts';
+
+/** The functions of `node:fs` that change a file, with the position of its path. */
+const writers = { writeFile: 0, createWriteStream: 0, unlink: 0, rm: 0, rename: 1, copyFile: 1 };
 
 /**
  * For `--watch`: writes a line to `list` for each file that the app loads, except those in node_modules. It is a file and no message, so
@@ -12,10 +17,17 @@ import type { LoadedFile } from '@limpet/core';
 export function listLoadedFiles(list: string): void {
   const ownFolder = `${dirname(fileURLToPath(import.meta.url))}/`;
   const seen = new Set<string>();
+  const addRole = (path: string, role: 'data' | 'vite'): void => {
+    if (seen.has(`${role} ${path}`)) return;
+    seen.add(`${role} ${path}`);
+    const line = JSON.stringify({ path, isCompiled: true, role } satisfies LoadedFile);
+    attempt(() => appendFileSync(list, `${line}\n`), undefined);
+  };
   /** `length`: of the source that V8 has got, or null if Node reads the file itself. */
   const add = (url: string, length: number | null): void => {
     try {
       const path = url.startsWith('file:') ? fileURLToPath(url) : url;
+      if (vitePattern.test(path)) addRole(path, 'vite');
       if (!isAbsolute(path) || path.includes('/node_modules/') || path.startsWith(ownFolder) || seen.has(path)) return;
       seen.add(path);
       const text = readFileSync(path, 'utf8');
@@ -32,7 +44,8 @@ export function listLoadedFiles(list: string): void {
     return;
   }
   const session = new Session();
-  session.on('Debugger.scriptParsed', ({ params }) => add(params.url, params.length ?? 0));
+  // A script that names itself has been evaluated by a tool such as Vite, which also reloads it.
+  session.on('Debugger.scriptParsed', ({ params }) => params.hasSourceURL || add(params.url, params.length ?? 0));
   session.on('Debugger.scriptFailedToParse', ({ params }) => add(params.url, params.length ?? 0));
   session.connect();
   session.post('Debugger.enable');
@@ -46,4 +59,23 @@ export function listLoadedFiles(list: string): void {
       return Reflect.set(cache, path, module);
     },
   });
+  watchWrites((path) => path.endsWith('.json') && addRole(path, 'data'));
+}
+
+/** Calls `onWrite` before the app writes or deletes a file. */
+function watchWrites(onWrite: (path: string) => void): void {
+  for (const [name, at] of Object.entries(writers)) {
+    for (const [owner, key] of [
+      [fs, name],
+      [fs, `${name}Sync`],
+      [fs.promises, name],
+    ] as const) {
+      if (!(key in owner)) continue;
+      wrap(owner, key, (call, args) => {
+        onWrite(toPath(args[at]) ?? '');
+        return call(args);
+      });
+    }
+  }
+  syncBuiltinESMExports();
 }

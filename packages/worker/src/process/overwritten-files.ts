@@ -179,7 +179,7 @@ export function wrap(
 }
 
 /** Returns null for anything but a string or a file URL. */
-function toPath(file: unknown): string | null {
+export function toPath(file: unknown): string | null {
   if (typeof file === 'string') return resolve(file);
   return file instanceof URL && file.protocol === 'file:' ? fileURLToPath(file) : null;
 }

@@ -1,0 +1,63 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { resolveApp } from './app-command.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'limpet-pm2-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function start(name: string, text: string, words = [name]): string {
+  writeFileSync(join(folder, name), text);
+  try {
+    return resolveApp({ words, rest: [], folder, environment: {} }, { port: 8080, nodeArgs: [] }).file;
+  } catch (error) {
+    return String(error);
+  }
+}
+
+const shop = 'limpet start app.js --nodes 4 --port 3000 --max-memory 512M\n';
+
+test.each([
+  [
+    'ecosystem.config.js',
+    `module.exports = { apps: [{
+      // script: 'old.js',
+      name: 'shop', script: 'app.js', instances: 4, max_memory_restart: '512M', env: { PORT: 3000, KEY: 'secret' },
+    }] };`,
+  ],
+  [
+    'ecosystem.json',
+    '\uFEFF{"apps":[{"script":"app.js","instances":"4","max_memory_restart":"512M","env":{"PORT":"3000"}}]}',
+  ],
+  [
+    'process.yml',
+    'apps:\r\n  - script: app.js\r\n    instances: 4\r\n    max_memory_restart: 512M\r\n    env:\r\n      PORT: 3000',
+  ],
+])('names the command that replaces %s, also behind pm2 itself', (name, text) => {
+  for (const words of [[name], ['pm2-runtime', 'start', name]]) {
+    const said = start(name, text, words);
+    expect(said).toContain(shop);
+    expect(said).toContain('--env-file');
+    expect(said).not.toContain('secret');
+  }
+});
+
+test('names a command for each app, and the page for those that do not listen', () => {
+  const apps = `{ script: 'npm', args: 'run serve', cwd: './web', instances: 'max', kill_timeout: 5000, wait_ready: true },
+    { script: 'jobs.js', args: '--queue mail', env: { PORT: process.env.PORT } }`;
+  const said = start('pm2.config.cjs', `module.exports = { apps: [${apps}] };`);
+  expect(said.split('\n').slice(1, 3)).toEqual([
+    "  cd ./web && limpet start 'npm run serve' --nodes auto --kill-timeout 5000ms --wait-ready",
+    '  limpet start jobs.js --nodes 1 -- --queue mail',
+  ]);
+  expect(said).toContain('docs/running.md#a-background-worker');
+});
+
+test('starts an app whose name only looks like that of such a file', () => {
+  expect(start('server.config.js', "app({ script: 'a.js' }).listen(80);")).toBe(join(folder, 'server.config.js'));
+});
+
+test('refuses any other file of settings', () => {
+  expect(start('settings.json', '{"nodes":2}')).toContain('--config');
+});

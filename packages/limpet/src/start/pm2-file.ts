@@ -1,0 +1,61 @@
+/** Translates a process file of pm2. The file is searched and never run, because root may be the one who asks. */
+
+import { readFileSync } from 'node:fs';
+import { basename } from 'node:path';
+import { decodeText } from '@limpet/config';
+import { attempt } from '@limpet/core';
+import { formatCommand } from '../command-line/shell-line.ts';
+
+/** The endings by which pm2 tells its own files from apps, and the usual names. */
+const namePattern = /\.(?:json5?|ya?ml|config\.[cm]?js)$|^(?:ecosystem|pm2)\b.*\.[cm]?js$/i;
+
+/** Limpet's flags by pm2's keys. */
+const flagsByKey = {
+  PORT: '--port',
+  max_memory_restart: '--max-memory',
+  listen_timeout: '--ready-timeout',
+  kill_timeout: '--kill-timeout',
+  node_args: '--node-args',
+};
+
+/** The value of a key in JavaScript, JSON or YAML, if it is a plain string, number or word. */
+function readValue(text: string, key: string): string | undefined {
+  const value = String.raw`(?:(["'\x60])([^"'\x60$\n]*)\1|([\w./-]+))[ \t]*(?:[,}#\r\n]|//|$)`;
+  const [, , quoted, bare] = new RegExp(String.raw`(?<![\w.])${key}["']?\s*:[ \t]*${value}`).exec(text) ?? [];
+  return quoted ?? (bare?.startsWith('process.') ? undefined : bare);
+}
+
+function translateApp(text: string): string {
+  const [script = '<file>', cwd, args, instances = '1'] = ['script', 'cwd', 'args', 'instances'].map((key) =>
+    readValue(text, key),
+  );
+  const words = ['--nodes', /^[1-9]\d*$/.test(instances) ? instances : 'auto'];
+  for (const [key, flag] of Object.entries(flagsByKey)) {
+    const value = readValue(text, key);
+    if (value !== undefined) words.push(flag, key.endsWith('timeout') ? `${value}ms` : value);
+  }
+  if (readValue(text, 'wait_ready') === 'true') words.push('--wait-ready');
+  if (readValue(text, 'watch') === 'true') words.push('--watch');
+  // With a program such as npm as the script, the arguments are part of the command.
+  const isCommand = args !== undefined && /^[\w-]+$/.test(script);
+  const app = script === '<file>' ? script : formatCommand([isCommand ? `${script} ${args}` : script]);
+  const rest = args === undefined || isCommand ? '' : ` -- ${args}`;
+  return `${cwd === undefined ? '' : `${formatCommand(['cd', cwd])} && `}limpet start ${app} ${formatCommand(words)}${rest}`;
+}
+
+/** What to run instead of this file; null if it is no file of pm2. */
+export function explainPm2File(file: string): string | null {
+  if (!namePattern.test(basename(file))) return null;
+  const text = attempt(() => decodeText(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
+  const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*:/.test(part));
+  if (apps.length === 0 || /\.listen\(/.test(text)) return null;
+  return [
+    `${basename(file)} is a file of pm2, which Limpet does not read. Run this instead:`,
+    ...apps.map((app) => `  ${translateApp(app)}`),
+    ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
+    ...(apps.length > 1
+      ? ['An app that does not listen runs beside the site: docs/running.md#a-background-worker.']
+      : []),
+    'The other settings are in docs/migration.md#from-pm2',
+  ].join('\n');
+}
