@@ -10,6 +10,7 @@ import { benchOverload } from './bench/crowds/overload.mjs';
 import { benchEndAll } from './bench/end-all.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchIdle } from './bench/idle/idle.mjs';
+import { benchQuiet } from './bench/idle/quiet.mjs';
 import { benchProxies } from './bench/proxies/proxies.mjs';
 import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
@@ -34,6 +35,7 @@ const parts = {
   crowd: benchCrowd,
   overload: benchOverload,
   idle: benchIdle,
+  quiet: benchQuiet,
   'session-log': benchSessionLog,
   'log-room': benchLogRoom,
   'socket-recovery': benchSocketRecovery,

@@ -26,6 +26,22 @@ export const cpuOf = (pid) =>
     0,
   );
 
+/** Processor time and wake-ups of all threads. The ticks of /proc/<pid>/stat are too coarse for so little time. */
+export function usageOf(pids) {
+  const usage = { cpuMs: 0, wakeUps: 0 };
+  for (const pid of pids) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
+      const read = (name) => readFileSync(`/proc/${pid}/task/${thread}/${name}`, 'latin1');
+      usage.cpuMs += Number(read('schedstat').split(' ')[0]) / 1e6;
+      usage.wakeUps += Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(read('status'))[1]);
+    }
+  }
+  return usage;
+}
+
+export const residentMb = (pid) =>
+  Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))[1]) / 1024;
+
 /**
  * Starts a cluster with the tests' launcher. `file` is the app, or null if there are only upstreams. `bin` is the command of another
  * installation. `folder` is the working directory.

@@ -1,5 +1,6 @@
 // An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
 // under Express, or with APP=plain as a plain node:http server. With APP=page, Express shows the number on a page with products from SQLite.
+import { randomBytes } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 
@@ -60,12 +61,22 @@ async function makePage() {
   return (req, res) => res.send(render({ count: count(req), products: cheapest.all(Math.floor(Math.random() * 100)) }));
 }
 
+/** Stores the sessions of users who never come back. */
+async function storeSessions({ sessionStore: store, session: { cookie }, params }, res) {
+  const set = (id, data) =>
+    new Promise((resolve, reject) => store.set(id, data, (error) => (error ? reject(error) : resolve())));
+  const ids = Array.from({ length: Number(params.count) }, () => randomBytes(24).toString('base64url'));
+  await Promise.all(ids.map((id) => set(id, { cookie, count: 1 })));
+  res.end();
+}
+
 async function makeExpress() {
   const { default: express } = await import('express');
   const app = express();
   app.disable('x-powered-by').disable('etag');
   if (withSession !== null) app.use(withSession);
-  return app.all('/', process.env.APP === 'page' ? await makePage() : (req, res) => res.json({ count: count(req) }));
+  app.all('/', process.env.APP === 'page' ? await makePage() : (req, res) => res.json({ count: count(req) }));
+  return app.post('/stored/:count', storeSessions);
 }
 
 const server = createServer({ keepAliveTimeout: 0 }, process.env.APP === 'plain' ? respondPlain : await makeExpress());

@@ -1,10 +1,9 @@
 // What a stack costs while nobody uses it: Limpet, and nginx with express-session, connect-redis and Redis, with the same Express app.
 // SESSIONS_COUNT (1000), NODES (4) and IDLE_SECONDS (120) change the setup. Linux only. It takes eight minutes.
-import { readdirSync, readFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { exchange, ms, percentile, printTable, startCluster } from '../cluster.mjs';
+import { exchange, ms, percentile, printTable, startCluster, usageOf } from '../cluster.mjs';
 import { startNginx } from '../proxies/contenders.mjs';
 import { startRedis } from '../redis.mjs';
 
@@ -40,19 +39,6 @@ async function startPeer() {
   return { url: `http://127.0.0.1:${nginx.port}`, pids, stop };
 }
 
-/** Processor time and wake-ups of all threads. The ticks of /proc/<pid>/stat are too coarse for so little time. */
-function readUsage(pids) {
-  const usage = { cpuMs: 0, wakeUps: 0 };
-  for (const pid of pids) {
-    for (const thread of readdirSync(`/proc/${pid}/task`)) {
-      const read = (name) => readFileSync(`/proc/${pid}/task/${thread}/${name}`, 'latin1');
-      usage.cpuMs += Number(read('schedstat').split(' ')[0]) / 1e6;
-      usage.wakeUps += Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(read('status'))[1]);
-    }
-  }
-  return usage;
-}
-
 /** Returns the cookie of one of the sessions. */
 async function createSessions(url) {
   const agent = new Agent({ keepAlive: true });
@@ -70,13 +56,13 @@ async function createSessions(url) {
 }
 
 async function measure({ pids }) {
-  const atFirst = readUsage(pids);
+  const atFirst = usageOf(pids);
   await sleep(60_000 * settleMinutes);
-  const settled = readUsage(pids);
+  const settled = usageOf(pids);
   await sleep(1_000 * seconds);
   return {
     settling: describeUsage(atFirst, settled, 60 * settleMinutes),
-    lasting: describeUsage(settled, readUsage(pids), seconds),
+    lasting: describeUsage(settled, usageOf(pids), seconds),
   };
 }
 

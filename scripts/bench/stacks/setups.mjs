@@ -52,14 +52,14 @@ async function withRedis(start) {
   return { ...setup, others: [redis.pid], stop: async () => Promise.all([await setup.stop(), redis.stop()]) };
 }
 
-export async function startBehindNginx(env) {
-  const nginx = await startNginx(false, { file: appFile, env });
+export async function startBehindNginx(env, nodes = 2) {
+  const nginx = await startNginx(false, { file: appFile, env, nodes });
   if (nginx === null) throw new Error('this benchmark needs nginx');
   const workers = nginx.others.map(({ child }) => child.pid);
   return { url: `http://127.0.0.1:${nginx.port}`, stop: nginx.stop, workers, front: nginx.pids, others: [] };
 }
 
-export const startPeer = (env = {}) => withRedis((redis) => startBehindNginx({ ...env, ...redis }));
+export const startPeer = (env = {}, nodes = 2) => withRedis((redis) => startBehindNginx({ ...env, ...redis }, nodes));
 
 export async function forkNodeCluster(env, file) {
   const child = fork(new URL('cluster-app.mjs', import.meta.url), [file], {

@@ -1,9 +1,9 @@
 // Compares stacks that run the same Express app in two processes, by the processor time of a request and by the workers' memory.
 // BEFORE=<a built clone> adds that version of Limpet. USERS, ROUNDS and REQUESTS change the load.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuOf, percentile } from '../cluster.mjs';
+import { cpuOf, percentile, residentMb } from '../cluster.mjs';
 import { createLoad } from '../write-load.mjs';
 import { copyBuild, peerName, startBehindNginx, startLimpet, startNodeCluster, startPeer } from './setups.mjs';
 
@@ -22,7 +22,6 @@ const allLoads = {
   [`${rate} requests a second, one write in ten`]: (load) => load.runAt(rate, rateMs, 10),
 };
 
-const residentMb = (pid) => Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))[1]) / 1024;
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
 /** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */

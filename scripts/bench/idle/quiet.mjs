@@ -1,0 +1,106 @@
+// What an ordinary site costs: it has collected many sessions, and gets a few clicks a second. Limpet and the peer run the same unchanged
+// Express app at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,500000), NODES (4), RATE (5),
+// SETTLE_SECONDS (60) and QUIET_SECONDS (60) change the setup. Linux only.
+import { Agent } from 'node:http';
+import { exchange, residentMb, usageOf } from '../cluster.mjs';
+import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
+import { createLoad } from '../write-load.mjs';
+
+const counts = (process.env.SESSIONS_COUNT ?? '200,50000,500000').split(',').map(Number);
+const nodes = Number(process.env.NODES ?? 4);
+const rate = Number(process.env.RATE ?? 5);
+const settleMs = 1_000 * Number(process.env.SETTLE_SECONDS ?? 60);
+const quietMs = 1_000 * Number(process.env.QUIET_SECONDS ?? 60);
+/** So many users sign in and click, one after the other. The app stores the other sessions by itself, which takes a fraction of the time. */
+const usersMax = 5_000;
+const storedPerRequest = 250;
+
+const starts = {
+  Limpet: () => startLimpet({ SESSIONS: 'memory' }, { nodes }),
+  ...(process.env.BEFORE && {
+    'Limpet before': () => startLimpet({ SESSIONS: 'memory' }, { nodes, build: copyBuild(process.env.BEFORE) }),
+  }),
+  [peerName]: () => startPeer({}, nodes),
+};
+
+async function fill({ url, load }, sessions) {
+  const users = Math.min(sessions, usersMax);
+  await load.run(users, 16);
+  const agent = new Agent({ keepAlive: true });
+  let left = sessions - users;
+  const store = async () => {
+    while (left > 0) {
+      const count = Math.min(left, storedPerRequest);
+      left -= count;
+      const response = await exchange(new URL(`/stored/${count}`, url), { method: 'POST', agent });
+      if (response.status !== 200) throw new Error(`sessions were refused: ${response.status} ${response.text}`);
+    }
+  };
+  await Promise.all(Array.from({ length: nodes }, store));
+  agent.destroy();
+}
+
+async function assertHeld({ status }, sessions) {
+  const held = (await status?.())?.nodes.reduce((sum, node) => sum + node.sessions.primary, 0) ?? sessions;
+  if (held !== sessions) throw new Error(`the cluster has ${held} sessions instead of ${sessions}`);
+}
+
+const groupsOf = ({ workers, front, others }) => [workers, front, others, [...workers, ...front, ...others]];
+
+/** For the workers, the proxy, the other processes and all together. One click in ten writes. */
+async function measure(setup) {
+  await setup.load.runAt(rate, settleMs, 10);
+  const [before, sinceMs] = [groupsOf(setup).map(usageOf), performance.now()];
+  await setup.load.runAt(rate, quietMs, 10);
+  const seconds = (performance.now() - sinceMs) / 1_000;
+  return groupsOf(setup).map((pids, at) => {
+    const { cpuMs, wakeUps } = usageOf(pids);
+    return {
+      percent: (cpuMs - before[at].cpuMs) / seconds / 10,
+      wakeUps: (wakeUps - before[at].wakeUps) / seconds,
+      mb: pids.reduce((sum, pid) => sum + residentMb(pid), 0),
+    };
+  });
+}
+
+function print(sessions, results) {
+  const line = (name, cells) => console.log(`  ${name.padEnd(34)}${cells.map((text) => text.padStart(22)).join('')}`);
+  console.log(`\nNode ${process.version}, ${nodes} nodes, ${sessions} sessions, ${rate} clicks a second`);
+  line('', ['workers', 'balancer or nginx', 'supervisor or Redis', 'all', 'of the peer']);
+  for (const [title, field, digits] of [
+    ['% of a core', 'percent', 2],
+    ['wake-ups a second', 'wakeUps', 1],
+    ['memory in MB', 'mb', 0],
+  ]) {
+    console.log(`  ${title}`);
+    for (const [name, groups] of results) {
+      const ratio = groups.at(-1)[field] / results.get(peerName).at(-1)[field];
+      line(`  ${name}`, [...groups.map((group) => group[field].toFixed(digits)), `${ratio.toFixed(2)} ×`]);
+    }
+  }
+}
+
+export async function benchQuiet() {
+  for (const sessions of counts) {
+    const setups = new Map();
+    try {
+      for (const [name, start] of Object.entries(starts)) {
+        const setup = await start();
+        setups.set(name, { ...setup, load: createLoad(setup, Math.min(sessions, usersMax)) });
+      }
+      // All at once, so that each has had the same time to settle.
+      await Promise.all([...setups.values()].map((setup) => fill(setup, sessions)));
+      console.log(`\n${sessions} sessions are stored; measuring takes ${(settleMs + quietMs) / 1_000} s`);
+      print(
+        sessions,
+        new Map(await Promise.all([...setups].map(async ([name, setup]) => [name, await measure(setup)]))),
+      );
+      for (const setup of setups.values()) await assertHeld(setup, sessions);
+    } finally {
+      for (const { load, stop } of setups.values()) {
+        load.close();
+        await stop();
+      }
+    }
+  }
+}
