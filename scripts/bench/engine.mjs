@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createFirstRankTest, createRank, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
 import { createSessionIdGenerator, LogEngine, SessionLog } from '@limpet/session-log';
+import { processPace } from '@limpet/transport';
 
 const key = sipKey(new Uint8Array(16).fill(3));
 
@@ -35,6 +36,7 @@ export function startEngine({
     node,
     incarnation: 1,
     log,
+    pace: processPace,
     rank: createRank(key),
     generateId: createSessionIdGenerator(node, createFirstRankTest(key), [key], () => engine.view),
     parse: (text) => parseSessionId(text, [key]),

@@ -14,6 +14,7 @@ import {
   type View,
 } from '@limpet/core';
 import { createSessionIdGenerator, LogEngine, SessionLog } from '@limpet/session-log';
+import { processPace } from '@limpet/transport';
 
 const key = sipKey(randomBytes(16));
 export const rank = createRank(key);
@@ -78,6 +79,7 @@ export class LogMembers {
         node: id,
         incarnation,
         log,
+        pace: processPace,
         rank,
         generateId: createSessionIdGenerator(id, createFirstRankTest(key), [key], () => started.engine.view),
         parse: (text) => parseSessionId(text, [key]),

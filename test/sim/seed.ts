@@ -90,9 +90,23 @@ async function play(world: World): Promise<void> {
   const fits = room === null || room.areEvictable || liveBytes < 0.74 * room.budgetBytes;
   if (room !== null) world.count(fits ? 'seeds with little room' : 'seeds whose sessions did not fit');
   if (!failed() && fits) await visitAll(world, tabs);
+  if (!failed()) await checkCounts(world);
   if (!failed() && room !== null) await fillLog(world, room);
   if (!failed() && room !== null && settings.seed % 32 === 3) await dropTombstones(world);
   if (!failed() && settings.idleMs < never) await expireAll(world, tabs);
+}
+
+/** The counts are kept as sessions come and go, so nothing would correct one that is wrong. */
+async function checkCounts(world: World): Promise<void> {
+  const { scheduler, settings } = world;
+  const sum = (role: 'primary' | 'buddy'): number =>
+    world.living.reduce((all, { address, engine }) => all + (world.isMember(address) ? engine.count()[role] : 0), 0);
+  const buddies = Math.min(settings.copies, world.wanted.length) - 1;
+  const expire = settings.idleMs < never;
+  const isRight = () => sum('buddy') === buddies * sum('primary') && (!expire || sum('primary') === 0);
+  const untilMs = scheduler.nowMs + (expire ? settings.idleMs : 0) + 3_000;
+  while (!isRight() && scheduler.nowMs < untilMs) await scheduler.run(scheduler.nowMs + 100, () => false);
+  if (!isRight()) world.fail('counts', `primaries count ${sum('primary')} sessions, and buddies ${sum('buddy')}`);
 }
 
 /** Minutes later a crowded log has dropped tombstones, and none of their sessions comes back. */

@@ -51,6 +51,7 @@ import type { BalancerContext } from './proxy/route-request.ts';
 import { LatestWrites } from './rules/latest-writes.ts';
 import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
 import { AccessLog } from './telemetry/access-log.ts';
+import { RequestWatch } from './telemetry/request-watch.ts';
 import { Traffic, UserLoads } from './telemetry/traffic.ts';
 import { type NodeConnections, NodeConnectionTable } from './upstream/upstream-connections.ts';
 
@@ -88,6 +89,8 @@ const webSocketCloseMs = 2_000;
 const stopCheckMs = 20;
 /** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
+/** An idle cluster takes a turn after so many requests, in which the supervisor learns of their rate and their errors. */
+const requestsPerTurn = 50;
 
 /** A balancer: follows the supervisor's views over the control link and serves clients, with or without a supervisor. */
 export class Balancer {
@@ -101,6 +104,12 @@ export class Balancer {
   readonly #stopReports: readonly (() => void)[];
   readonly #use = watchUsage();
   readonly #users = new UserLoads();
+  readonly #requests = new RequestWatch({
+    nodes: () => this.#upstreams.all,
+    onAwaited: (awaited) => processPace.isIdle && this.#report({ kind: 'active', awaited }),
+    onBeat: () => processPace.isIdle && this.#beat(),
+  });
+  #sessionsCheckedAtMs = 0;
   #isStarted = false;
   #isReady = false;
   #isStopping = false;
@@ -154,6 +163,10 @@ export class Balancer {
       log: options.log,
       isCrowded: () => this.#upstreams.isCrowded || this.#context.pools.isCrowded,
       reportReset: (upstream) => this.#reportReset(upstream),
+      onAttempt: () => {
+        processPace.addWork(1 / requestsPerTurn);
+        this.#requests.begin();
+      },
       moveUser: (family, to) => {
         this.#report({ kind: 'put', family, to });
         return this.#link.connected;
@@ -166,9 +179,9 @@ export class Balancer {
     exceptions.subscribe(onException);
     this.#stopReports = [
       () => void exceptions.unsubscribe(onException),
-      every(statsMs, () => this.#reportStats()),
+      () => this.#requests.stop(),
+      every(statsMs, () => this.#beat()),
       every(trafficMs, () => this.#reportTraffic()),
-      every(sessionCheckMs, () => this.#context.sessions.beginInterval()),
     ];
     this.#link = new SupervisorLink({
       ...options,
@@ -387,10 +400,20 @@ export class Balancer {
     this.#report({ kind: 'reset', node: upstream.member.id, incarnation: upstream.member.incarnation });
   }
 
+  /** Runs at least every `statsMs` while there are requests. */
+  #beat(): void {
+    this.#reportStats();
+    const nowMs = performance.now();
+    // The margin is for a timer that comes a moment early.
+    if (nowMs - this.#sessionsCheckedAtMs < sessionCheckMs - statsMs / 10) return;
+    this.#sessionsCheckedAtMs = nowMs;
+    this.#context.sessions.beginInterval();
+  }
+
   #reportStats(): void {
     const inFlight = this.#upstreams.inFlightTotal + this.#context.pools.inFlight;
-    // A request that waits for a hung worker is the reason to watch for hangs. An open WebSocket is not.
-    if (inFlight > this.#upstreams.tunnelsTotal) processPace.markActive();
+    // The drain of an upstream waits for these reports.
+    if (this.#context.pools.inFlight > 0) processPace.markActive();
     const view = this.#cluster.view;
     this.#report({
       kind: 'stats',
@@ -399,6 +422,7 @@ export class Balancer {
       buddy: 0,
       unadopted: 0,
       inFlight,
+      isServing: this.#requests.isServing,
       bytes: 0,
       unheld: 0,
     });

@@ -15,6 +15,7 @@ import { publishStandby, rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
 import { reloadCluster } from './cluster/reload.ts';
+import { collectReports, hasRegularReports, readRates } from './cluster/reports.ts';
 import { reportInstanceZero } from './cluster/restart-advice.ts';
 import { RunDirectoryGuard } from './cluster/run-directory-guard.ts';
 import { describeCluster, type Status, snapshotOf } from './cluster/status.ts';
@@ -98,7 +99,11 @@ export async function startCluster(
     return {
       url: cluster.port.url,
       adminUrl: cluster.admin?.url ?? '',
-      status: (audience = 'text') => describeCluster(cluster, audience),
+      status(audience = 'text') {
+        // The caller cannot wait for new reports, but one that polls gets them with its next call.
+        if (cluster.balancers.slots.some(({ watch }) => watch?.isServing)) cluster.environment.pace.takeTurnSoon();
+        return describeCluster(cluster, audience);
+      },
       stop: () => stopCluster(cluster),
       abort: () => abortCluster(cluster),
       kill: (node, name = 'SIGKILL') => killNode(cluster, node, name),
@@ -163,6 +168,7 @@ function reopenLogs({ balancers, environment, warn }: ClusterContext): void {
 const adminBackendOf = (cluster: ClusterContext): AdminBackend => ({
   timeline: cluster.timeline,
   rates: cluster.rates,
+  refresh: () => collectReports(cluster),
   status: (audience) => describeCluster(cluster, audience),
   snapshot(audience) {
     // An open dashboard shows current figures.
@@ -197,13 +203,7 @@ function startTasks(cluster: ClusterContext): () => void {
       reportInstanceZero(cluster);
     }),
     pace.every(readEveryMs, () => {
-      // Sampled even without a viewer, so that a newly opened dashboard shows the last minutes.
-      const nodes = workers.slots.map(({ id }) => id);
-      cluster.rates.read({
-        nodes,
-        balancers: balancers.slots.map(({ name }) => name),
-        upstreams: cluster.upstreams.all,
-      });
+      if (hasRegularReports(cluster)) readRates(cluster);
       rebalance(cluster);
     }),
     pace.every(accessLogCheckMs, () => {

@@ -5,7 +5,7 @@ export { socketPath } from './link/link.ts';
 export { type LinkListener, listen } from './link/listen.ts';
 export { Prover, peerNameOf, Verifier } from './link/proof.ts';
 export { SupervisorLink, type SupervisorMessage, welcomeMs } from './link/supervisor-link.ts';
-export { clockZeroNow, clusterClock } from './process/cluster-clock.ts';
+export { clockZeroNow, clusterClock, machineMs } from './process/cluster-clock.ts';
 export { spareUnsentResponses } from './process/idle-connections.ts';
 export { afterInput, InputTimeout } from './process/input-timeout.ts';
 export { every, idleTurnMs, Pace, processPace } from './process/pace.ts';

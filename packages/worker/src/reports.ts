@@ -23,14 +23,12 @@ export function startReports(
 ): StoreOptions['done'] {
   const use = watchUsage();
   const adaptSweeping = sweepBuffersBySessions();
-  let sentAtMs = 0;
   let done: View | null = null;
   const sendStats = (): void => {
     const { current } = views;
     const stats = store.stats();
     const appSessions = findings.current;
     adaptSweeping(stats.primary + stats.buddy);
-    sentAtMs = performance.now();
     control.send({
       kind: 'stats',
       view: current && numberOf(current),
@@ -53,15 +51,15 @@ export function startReports(
   };
   // One turn of many slow requests delays all timers. A worker that gets from one request to the next is busy, and does not hang.
   running.onProgress = () => {
-    if (performance.now() - beatAtMs > 2 * beatMs) beat();
+    if (!processPace.isIdle && performance.now() - beatAtMs > 2 * beatMs) beat();
   };
   every(beatMs, () => {
-    if (running.size > 0) processPace.markActive();
     beat();
     const { current } = views;
     const isMoving = current !== null && (current !== done || current.leaving.length > 0);
-    if (isMoving || performance.now() - sentAtMs >= statsEveryMs) sendStats();
+    if (isMoving) sendStats();
   });
+  every(statsEveryMs, sendStats);
   return (view, took) => {
     if (view !== done) sendStats();
     done = view;

@@ -16,6 +16,8 @@ export const invariants = {
     'The supervisor never ends the last member, one whose sessions would end with it, or one of several stopped ones.',
   bounded:
     'Request logs stay within their limits. When faults stop, logs are compacted, those of dead workers are deleted, and deleted files are closed.',
+  counts:
+    'When faults stop, each session is counted by its buddies, and by none from three seconds after it has expired.',
   room: 'The files stay within the budget. When faults stop and the live sessions fit, writes succeed again within 30 s. A full log takes changes that keep a session’s size. Sessions without a lifetime make room, and no others.',
   progress: 'When faults stop, all nodes return and every request gets a response.',
   crash: 'The product throws no unexpected error.',

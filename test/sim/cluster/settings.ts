@@ -29,6 +29,8 @@ export interface SimSettings {
   readonly isTight: boolean;
   /** The supervisor hears of far more requests than the few users make, so new processes start slowly. */
   readonly isBusy: boolean;
+  /** The cluster is idle whenever it has no more to do than to serve requests, so workers seldom read each other's logs. */
+  readonly mayIdle: boolean;
   /** Null: only faults make room scarce. */
   readonly room: RoomSettings | null;
 }
@@ -73,6 +75,7 @@ export const calmSettings: SimSettings = {
   hasVersionSlots: false,
   isTight: false,
   isBusy: false,
+  mayIdle: false,
   room: null,
 };
 
@@ -104,6 +107,7 @@ export function drawSettings(seed: number, ticks: number, rng: Rng): SimSettings
     isTight: rng.chance(0.12),
     hasVersionSlots: rng.chance(0.4),
     isBusy: seed % 2 === 1,
+    mayIdle: seed % 4 === 0 || seed % 64 === 19,
   };
   if (seed % 16 !== 3 || copies === 1) return { ...settings, room: null };
   const areEvictable = rng.chance(0.4);

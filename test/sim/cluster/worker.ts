@@ -179,9 +179,13 @@ export class Worker {
       parse: (text) => parseSessionId(text, [macKey]),
       now: () => scheduler.nowMs + epochMs,
       done: (view) => this.control.send({ kind: 'done', view }),
-      every: (ms, act) => {
-        const timer = setInterval(() => this.#turn(act), ms);
-        return () => clearInterval(timer);
+      pace: {
+        every: (ms, act) => world.pace.every(ms, () => this.#turn(act)),
+        get isIdle() {
+          return world.pace.isIdle;
+        },
+        markActive: () => world.pace.markActive(),
+        addWork: () => {},
       },
     });
   }

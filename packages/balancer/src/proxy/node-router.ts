@@ -20,7 +20,6 @@ import {
   type ViewNumber,
   versionSlotOfMember,
 } from '@limpet/core';
-import { processPace } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { clientAddressOf } from '../http/forwarded.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -51,6 +50,8 @@ export interface NodeContext extends MoveContext {
   readonly latestWrites: LatestWrites<NodeId>;
   /** Tells the supervisor that a connection to this node broke. */
   readonly reportReset: (to: NodeConnections) => void;
+  /** Called whenever a node is chosen for a request. */
+  readonly onAttempt?: () => void;
 }
 
 const nowhere: readonly Member[] = [];
@@ -277,7 +278,7 @@ export class NodeRouter implements Router {
     if (table === null || member === null) return this.#request.giveUp('LIMPET_NO_NODE');
     const upstream = this.#context.upstreams.get(member);
     if (upstream.isFull) return this.#request.giveUp('LIMPET_OVERLOADED');
-    processPace.markActive();
+    this.#context.onAttempt?.();
     upstream.inFlight += 1;
     this.#upstream = upstream;
     this.#view = table.view;

@@ -233,6 +233,10 @@ export class NodeConnectionTable {
     return [...this.#byAddress.values()].some((upstream) => upstream.isCrowded);
   }
 
+  get all(): Iterable<NodeConnections> {
+    return this.#byAddress.values();
+  }
+
   get inFlightTotal(): number {
     let total = 0;
     for (const upstream of this.#byAddress.values()) total += upstream.inFlight;

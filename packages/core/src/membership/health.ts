@@ -38,6 +38,8 @@ export type HealthEvent =
     }
   /** The cluster was idle, so no heartbeats were due until now. */
   | { readonly kind: 'resume' }
+  /** The cluster has just woken, because this member had not replied for `forMs`. */
+  | { readonly kind: 'unanswered'; readonly node: NodeId; readonly incarnation: number; readonly forMs: number }
   /** Sent every `beatMs`. `lagMs`: how late the timer fired. */
   | { readonly kind: 'tick'; readonly lagMs: number };
 
@@ -153,6 +155,11 @@ export class HealthMachine {
       case 'resume':
         for (const member of this.#watched.values()) member.heardAtMs = nowMs;
         return [];
+      case 'unanswered': {
+        const member = this.#find(event.node, event.incarnation);
+        if (member !== null) member.heardAtMs = nowMs - event.forMs;
+        return [];
+      }
       case 'tick':
         return this.#judge(event.lagMs, nowMs);
       default:

@@ -156,8 +156,10 @@ export type FromSupervisor =
   | { readonly kind: 'views'; readonly views: readonly View[]; readonly deaths: readonly Death[] }
   /** Every member is done with this view. `whole`: every wanted node is in the ring or given up. */
   | { readonly kind: 'settled'; readonly view: ViewNumber; readonly whole: boolean }
-  /** No process has anything to do, so the periodic tasks may pause; or one has, and they go on. */
+  /** No process has more to do than to serve some requests, so the periodic tasks may pause; or one has, and they go on. */
   | { readonly kind: 'idle'; readonly isIdle: boolean }
+  /** Asks for a `pong`, and wakes nobody. `wantsTurn`: run the periodic tasks first. `sentAtMs` is on the machine's monotonic clock. */
+  | { readonly kind: 'ping'; readonly sequence: number; readonly wantsTurn: boolean; readonly sentAtMs: number }
   /** To a balancer: the complete list of suspect members. They get no new sessions. */
   | { readonly kind: 'suspects'; readonly members: readonly Pick<Member, 'id' | 'incarnation'>[] }
   /** To a balancer: the state of all upstreams. Sent after the handshake and on every change. */
@@ -230,6 +232,8 @@ export type ToSupervisor =
       readonly seen: View | null;
       /** Null while it has no keys: it has not been welcomed yet. */
       readonly nonce: Uint8Array | null;
+      /** Absent in earlier releases, whose processes must get no `ping`. They wake the cluster for each request instead. */
+      readonly takesPings?: boolean;
     }
   /** The answer to a challenge; null: the supervisor has other keys. */
   | { readonly kind: 'proof'; readonly proof: Uint8Array | null }
@@ -253,10 +257,14 @@ export type ToSupervisor =
   | { readonly kind: 'app-settings'; readonly server: ServerSettings; readonly warnings: readonly string[] }
   /** From a worker: all its children that are outside its process group, and must not outlive it. */
   | { readonly kind: 'children'; readonly pids: readonly number[] }
-  /** The process has had work since it last said so: the cluster is not idle. */
-  | { readonly kind: 'active' }
   /** The app has responded with 503 before its first good response, as an app does that listens before it can serve. */
   | { readonly kind: 'unavailable' }
+  /**
+   * The process has had work since it last said so: the cluster is not idle. With one of the fields it may stay idle, and only a supervisor
+   * of an earlier release wakes it. `wantsTurn`: one turn of all processes is enough. `awaited`: requests wait for these nodes.
+   */
+  | { readonly kind: 'active'; readonly wantsTurn?: boolean; readonly awaited?: readonly NodeId[] }
+  | { readonly kind: 'pong'; readonly sequence: number }
   /** The app has closed its server, and its process still runs. */
   | { readonly kind: 'closed' }
   /** The app has closed a server that had served users, and another one has taken its place. */
@@ -283,6 +291,8 @@ export type ToSupervisor =
       /** Absent where the store has no session log. */
       readonly log?: LogStats;
       readonly inFlight: number;
+      /** From a balancer that has had a request lately. It reports again after the usual time, even if the cluster is idle. */
+      readonly isServing?: boolean;
       /** Open WebSockets, which `inFlight` does not count. */
       readonly webSockets?: number;
       readonly bytes: number;

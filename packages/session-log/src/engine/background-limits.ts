@@ -22,7 +22,7 @@ export const urgentTurnMs = 8;
 export const urgentBacklogShare = 2;
 /** With more logs of dead workers than this, and than there are members, they are freed without delay. */
 export const endedLogsMax = 4;
-/** A log in which no session has changed for this many milliseconds is compacted until little is outdated. */
+/** A log whose sessions nobody has used for this many milliseconds is compacted until little is outdated. */
 export const idleAfterMs = 5_000;
 /** From this many sessions on, a backlog is processed with the shortest pauses. Otherwise a takeover would take minutes. */
 export const manySessions = 100_000;

@@ -1,9 +1,11 @@
 import { fstatSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { serialize } from 'node:v8';
 import {
   createFirstRankTest,
   createRank,
+  endedMarginMs,
   evictableMark,
   idleTimeoutAttribute,
   type NodeId,
@@ -12,10 +14,12 @@ import {
   type RequestId,
   type SessionId,
   sipKey,
+  touchGraceMs,
   type View,
 } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { keyOfId } from '../files/entries.ts';
 import { type LogFiles, nodeFiles } from '../files/log-files.ts';
 import { SessionLog } from '../files/session-log.ts';
 import { cachedPerTurn, tidyEveryMs, turnMs } from './background-limits.ts';
@@ -27,6 +31,7 @@ const ring = [nodeIdAt(1), nodeIdAt(2)] as const;
 const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
 const view: View = { term: 1, number: 1, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
 const safe: object = { kind: 'safe' };
+const lifetimes = { deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36_000_000, keyLifeMs: 3_600_000 };
 let requests = 0;
 
 /** An engine whose turns and clock the test controls. The clock also advances by `readingMs` whenever it is read. */
@@ -35,22 +40,31 @@ class TestWorker {
   readonly engine: LogEngine;
   nowMs = 1_800_000_000_000;
   readingMs = 0;
+  /** How often it has woken the cluster. */
+  wakes = 0;
   #turn = (): void => {};
 
   constructor(folder: string, node: NodeId, files: LogFiles, bytesMax?: number) {
     this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files, bytesMax });
     this.engine = new LogEngine({
       ...{ node, incarnation: 1, log: this.log, rank: createRank(key), done: () => {} },
-      ...{ deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36_000_000, keyLifeMs: 3_600_000 },
+      ...lifetimes,
       generateId: createSessionIdGenerator(node, createFirstRankTest(key), [key], () => view),
       parse: (text) => parseSessionId(text, [key]),
       now: () => {
         this.nowMs += this.readingMs;
         return this.nowMs;
       },
-      every: (_, act) => {
-        this.#turn = act;
-        return () => {};
+      pace: {
+        every: (_, act) => {
+          this.#turn = act;
+          return () => {};
+        },
+        isIdle: false,
+        markActive: () => {
+          this.wakes += 1;
+        },
+        addWork: () => {},
       },
     });
     this.engine.enter(view);
@@ -188,6 +202,92 @@ test('caches only the sessions that are used again while a flood of new ones las
   const returned = flood.slice(0, 10).map(({ id }) => worker.request(id, null));
   expect(returned.filter(isCached).length).toBe(10);
   expect([create(10), create(10)].map((created) => created.filter(isCached).length)).toEqual([0, 10]);
+});
+
+describe('the workers of a quiet site', () => {
+  /** Lets the time pass, and then takes as many turns as a backlog of a few thousand entries needs. */
+  function pass(workers: readonly TestWorker[], ms: number): void {
+    for (const worker of workers) worker.nowMs += ms;
+    for (let left = 100; left > 0; left -= 1) for (const worker of workers) worker.turn(1);
+  }
+
+  function startWith(sessions: number) {
+    const [primary, buddy] = startWorkers();
+    const ids = Array.from({ length: sessions }, () => primary.request(null, 10).id);
+    pass([primary, buddy], 1_000);
+    return { primary, buddy, ids, both: [primary, buddy] };
+  }
+
+  test('count new sessions, and then look at none, however many they have and whatever users do', () => {
+    const { primary, buddy, ids, both } = startWith(3_000);
+    expect([primary.engine.count().primary, buddy.engine.count().buddy]).toEqual([3_000, 3_000]);
+    const looks = both.map(({ log }) => vi.spyOn(log.agenda, 'schedule'));
+    const wakes = both.map((worker) => worker.wakes);
+    for (const [at, id] of ids.slice(0, 10).entries()) {
+      primary.request(id, at % 2 === 0 ? null : 10);
+      pass(both, 60_000);
+    }
+    expect(looks.map(({ mock }) => mock.calls.length).every((count) => count <= 3 * 5)).toBe(true);
+    expect(both.map((worker) => worker.wakes)).toEqual(wakes);
+  });
+
+  test('stop counting a session within a second of its expiry, keep one that was used, and forget the others', () => {
+    const { primary, buddy, ids, both } = startWith(2_000);
+    const counts = () => [primary.engine.count().primary, buddy.engine.count().buddy];
+    pass(both, lifetimes.idleMs / 2);
+    primary.request(ids[1_500] as SessionId, null);
+    pass(both, lifetimes.idleMs / 2 + 2 * touchGraceMs(lifetimes) - 2_000);
+    expect(counts()).toEqual([2_000, 2_000]);
+    pass(both, 2_000);
+    expect(counts()).toEqual([1, 1]);
+    pass(both, endedMarginMs + 1_000);
+    expect(both.map(({ log }) => log.size)).toEqual([1, 1]);
+  });
+
+  test('keep the idle limit of a session whose primary is killed without a turn since its last uses', () => {
+    const { primary, buddy, ids } = startWith(2);
+    const graceMs = touchGraceMs(lifetimes);
+    for (const afterMs of [lifetimes.idleMs / 2, graceMs]) {
+      primary.nowMs += afterMs;
+      for (const id of ids) primary.request(id, null);
+    }
+    buddy.nowMs = primary.nowMs + lifetimes.idleMs;
+    buddy.engine.enter({ ...view, number: 2, ring: [ring[1]], members: { [ring[1]]: members[ring[1]] } } as View);
+    expect(buddy.request(ids[0] as SessionId, null).id).toBe(ids[0]);
+    buddy.nowMs += graceMs + 1;
+    expect(buddy.engine.open(ids[1] as SessionId, 'f'.repeat(32) as RequestId)).toBeNull();
+  });
+
+  test('stop counting a session whose end they have missed, once its records are gone', () => {
+    const { primary, buddy, ids, both } = startWith(2);
+    const [ended, busy] = ids as [SessionId, SessionId];
+    primary.log.forget(keyOfId(ended));
+    // Compaction now drops the session without a tombstone.
+    for (let left = 400; left > 0; left -= 1) primary.request(busy, 4_000);
+    pass([primary], 1_000);
+    pass(both, 2_000);
+    expect([buddy.engine.count().buddy, buddy.log.size]).toEqual([1, 1]);
+  });
+
+  test('wake the cluster when one needs a reply from another', async () => {
+    const { primary, both } = startWith(0);
+    const { wakes } = primary;
+    const ending = primary.engine.endAll('value', serialize('a user'));
+    expect(primary.wakes).toBeGreaterThan(wakes);
+    pass(both, 0);
+    await new Promise(setImmediate);
+    pass(both, 0);
+    expect(await ending).toBe(0);
+  });
+
+  test('cache as many sessions a second without turns as with them', () => {
+    const [worker] = startWorkers();
+    const sessions = Array.from({ length: 500 }, () => {
+      worker.nowMs += 2;
+      return worker.request(null, 10);
+    });
+    expect(sessions.filter((held) => worker.engine.survey.record(held.id) === held).length).toBe(500);
+  });
 });
 
 describe('workers that share a small budget', () => {

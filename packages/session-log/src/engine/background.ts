@@ -1,5 +1,4 @@
 import { isHalfFull, isShortOfRoom, numberOf, type View } from '@limpet/core';
-import { every, processPace } from '@limpet/transport';
 import { isRetiredLog } from '../files/log-set.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import {
@@ -72,7 +71,7 @@ export class Background {
   constructor(options: LogEngineOptions, parts: BackgroundParts) {
     this.#options = options;
     this.#parts = parts;
-    this.#stopTurns = (options.every ?? every)(turnMs, () => this.#turn('regular'));
+    this.#stopTurns = options.pace.every(turnMs, () => this.#turn('regular'));
     this.soon();
   }
 
@@ -116,7 +115,7 @@ export class Background {
 
   /** Schedules an early turn for a caller that has started to wait for another worker's log. */
   soon(): void {
-    processPace.markActive();
+    this.#options.pace.markActive();
     this.#waitingSinceMs = this.#options.now();
     this.#turnWithin(turnSoonMs);
   }
@@ -191,15 +190,17 @@ export class Background {
       this.#turnWithin(this.#isShort || this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
     if (ownership.isMember && !ownership.isClear) this.#turnWithin(Math.max(turnBusyMs, backOffMs));
     // These waits rely on the regular turns, of this worker and of the others.
-    if (isBehind || this.#isAwaited || !ownership.isClear || handedOver.isFresh || log.maintenance.isRestoring)
-      processPace.markActive();
+    const isSweeping = ownership.isMember && this.#parts.housekeeping.isSweeping;
+    const isMoving = !ownership.isClear || handedOver.isFresh || isSweeping;
+    if (this.#isAwaited || isMoving || log.maintenance.isRestoring) this.#options.pace.markActive();
   }
 
   /** True when all logs have been read to their ends. */
   #readLogs(startMs: number, isExtra: boolean, isUrgent: boolean): boolean {
     const { log, now } = this.#options;
     const { ownership, notes, sessions, handedOver, endAll } = this.#parts;
-    const isTidyDue = startMs - this.#tidiedAtMs >= tidyEveryMs;
+    // An idle cluster may take this turn because a file has been deleted.
+    const isTidyDue = startMs - this.#tidiedAtMs >= tidyEveryMs || (this.#options.pace.isIdle && !isExtra);
     // A quick pass may miss a new segment, and with it the copies that make an old one unneeded.
     const isFullDue =
       isTidyDue || this.#isReclaiming(startMs) || (this.#isShort && startMs - this.#fullPassAtMs >= turnMs / 2);
@@ -236,7 +237,7 @@ export class Background {
     const { ownership, sessions, housekeeping, eviction } = this.#parts;
     const { view } = ownership;
     if (view === null || !ownership.isMember) return false;
-    const isSweepingCache = sessions.tick();
+    const isSweeping = [sessions.tick(), this.#options.log.maintenance.forgetVoid(compactBytes)].includes(true);
     if (this.#isShort) this.#options.log.room.measure();
     this.#isShort = isShortOfRoom(this.#options.log.room.usage);
     // An index that is behind the logs may lack the last use of a session.
@@ -245,8 +246,8 @@ export class Background {
     if (isAtEnd) eviction.evictForOthers((name) => ownership.hasMember(name), !this.isIndexCurrent);
     this.#report(view);
     // Compaction drops notes, which the new primary may not have read yet.
-    if (this.#parts.handedOver.isFresh) return isSweepingCache || isKeeping;
-    return this.#compact() || isSweepingCache || isKeeping;
+    if (this.#parts.handedOver.isFresh) return isSweeping || isKeeping;
+    return this.#compact() || isSweeping || isKeeping;
   }
 
   /**
@@ -275,7 +276,8 @@ export class Background {
   #compact(): boolean {
     const { log, now } = this.#options;
     const [source, untilMs] = [this.#parts.sessions.rewriteSource, now() + compactTurnMs];
-    const compact = (bytes: number) => log.maintenance.compact(bytes, source, now() - log.own.changedAt > idleAfterMs);
+    const isIdle = now() - Math.max(log.own.changedAt, this.#parts.sessions.usedAtMs) > idleAfterMs;
+    const compact = (bytes: number) => log.maintenance.compact(bytes, source, isIdle);
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
     const owed = compactBacklogShare * backlog;

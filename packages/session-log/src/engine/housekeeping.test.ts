@@ -21,9 +21,11 @@ function housekeepingOf(size: number, lookMs: number) {
   const state = { nowMs: 0, looks: 0, waitMs: 0 };
   /** How often each entry was looked at. */
   const seen = new Array<number>(size).fill(0);
+  const due = new Set<number>();
   const log = {
     size,
     own: { sessions: 0 },
+    agenda: { findDue: () => [...due] },
     room: { usage: { bytes: 0, liveBytes: 0, limitBytes: 1e9 } },
     visit(table: number, visit: (key: number) => void) {
       for (let at = 0; at < tableSize; at += 1) visit(table * tableSize + at);
@@ -31,6 +33,7 @@ function housekeepingOf(size: number, lookMs: number) {
     },
     findByKey(key: number) {
       seen[key] = (seen[key] ?? 0) + 1;
+      due.delete(key);
       state.looks += 1;
       state.nowMs += lookMs;
       return null;
@@ -48,7 +51,7 @@ function housekeepingOf(size: number, lookMs: number) {
     const isBusy = housekeeping.step(view, true);
     return { looks: state.looks, isBusy };
   };
-  return { housekeeping, turn, seen, state, usage: log.room.usage };
+  return { housekeeping, turn, seen, due, state, usage: log.room.usage };
 }
 
 test('leaves a large index alone after a view change while requests wait, for a limited time', () => {
@@ -103,10 +106,12 @@ test('takes over in a view that comes in the middle of a round once every entry 
 
 test('cuts slow turns short, and keeps the pace of expiry with extra turns', () => {
   const view = viewOf(1);
-  const { housekeeping, turn } = housekeepingOf(1_000, 0.5);
+  const { housekeeping, turn, due } = housekeepingOf(1_000, 0.5);
   for (let left = 1_000; left > 0; left -= lookupsPerTurnMin) expect(turn(view, 4).looks).toBe(lookupsPerTurnMin);
   turn(view, 4);
   expect(housekeeping.done).toBe(view);
+  expect(turn(view, 60_000)).toEqual({ looks: 0, isBusy: false });
+  for (let key = 0; key < lookupsPerTurn; key += 1) due.add(key);
   const turns = [turn(view, 1_000)];
   while (turns.at(-1)?.isBusy) turns.push(turn(view, 4));
   expect(turns.map(({ looks }) => looks)).toEqual(

@@ -12,10 +12,9 @@ import {
   type SessionId,
   type View,
 } from '@limpet/core';
-import { restingBytesMax } from '../files/record-head.ts';
-import type { IndexEntry } from '../files/session-index.ts';
+import { hasSurplus, type IndexEntry } from '../files/index-rows.ts';
 import type { SessionLog } from '../files/session-log.ts';
-import { decideExpiry, type Expiry } from '../rules/expiry.ts';
+import { decideExpiry, type Expiry, keptUntil } from '../rules/expiry.ts';
 import { lookupsPerTurn, lookupsPerTurnMin, sweepTurnMs } from './background-limits.ts';
 import type { PrimarySessions } from './primary-sessions.ts';
 
@@ -42,29 +41,24 @@ interface SweepCounts {
   /** The table of the index at which it began, and how often it has passed the last table since. */
   readonly firstTable: number;
   wraps: number;
-  readonly sinceMs: number;
-  /** The size of the index, and the number of this worker's sessions, when it began. */
-  readonly size: number;
-  readonly sessions: number;
-  /** It has ended, copied or rewritten a session. */
-  hasWorked: boolean;
   primary: number;
-  buddy: number;
   /** This worker's sessions and tombstones that are still in another log. */
   toTakeOver: number;
   /** Sessions in this worker's log that have another primary. */
   departed: number;
 }
 
+/** The part of a round that the check of one entry needs. */
+type EntryCounts = Pick<SweepCounts, 'view' | 'takesOver' | 'primary' | 'toTakeOver' | 'departed'>;
+
 /** The cost of copying a session, in index lookups: `lookupsPerWrite`, plus one for each `bytesPerLookup` bytes. */
 const [lookupsPerWrite, bytesPerLookup] = [5, 256];
-/** The pause after a round that has nothing to follow up, in milliseconds. */
+/** The pause between two rounds while sessions move, in milliseconds. */
 const restMs = 200;
-/**
- * The pause after a round that has had nothing to do, as a multiple of its duration and within these bounds. It ends when the index has grown
- * or shrunk by `restShare`, so that the counts stay current.
- */
-const [quietFactor, quietMsMin, quietMsMax, restShare] = [4, 3_000, 30_000, 1 / 100];
+/** An entry that waits for another worker is looked at again after this time, in milliseconds. */
+const recheckMs = 10_000;
+/** All tombstones are looked at when the log becomes crowded, but not more often than this: it may stay at that limit. */
+const hurryEveryMs = 30_000;
 /** The longest delay of a takeover after a view change. A crashed node is usually back by then, and takes over its sessions itself. */
 const takeOverAfterMsMax = 1_000;
 /**
@@ -77,8 +71,9 @@ export const [yieldMsMax, yieldFrom, yieldWaitMs] = [6_000, 1_000, 2];
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
 
 /**
- * Sweeps the index in rounds: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log
- * (takeover), so that the logs of dead workers can be deleted.
+ * Ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log (takeover), so that the logs of
+ * dead workers can be deleted. After a view change it sweeps the whole index in rounds, until no session is left to move. Otherwise it looks
+ * only at the entries that are due.
  */
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -88,7 +83,8 @@ export class Housekeeping {
   #table = 0;
   readonly #keys: Uint8Array[] = [];
   #restUntilMs = 0;
-  #quietUntilMs = 0;
+  #wasCrowded = false;
+  #hurriedAtMs = Number.NEGATIVE_INFINITY;
   #view: View | null = null;
   #yieldUntilMs = 0;
   /** The rest of `lookupsPerTurn` after a turn that ran out of time. */
@@ -103,19 +99,58 @@ export class Housekeeping {
     this.#options = options;
   }
 
-  /** `buddy` comes from the last round, and so does `primary` while sessions move. */
+  /** Whether the present view needs a further round. */
+  get isSweeping(): boolean {
+    const last = this.#last;
+    if (last === null || last.view !== this.#view) return this.#view !== null;
+    return !last.isComplete || last.toTakeOver + last.departed > 0;
+  }
+
+  /** While sessions move, `primary` comes from the last round. */
   get counts(): Readonly<Record<'primary' | 'buddy' | 'toTakeOver', number>> {
     const last = this.#last;
     const isMoving = last !== null && last.toTakeOver + last.departed > 0;
     const primary = isMoving ? last.primary : this.#options.log.own.sessions;
-    return { primary, buddy: last?.buddy ?? 0, toTakeOver: Math.min(primary, this.#toTakeOver) };
+    return { primary, buddy: this.#options.log.agenda.buddies, toTakeOver: Math.min(primary, this.#toTakeOver) };
   }
 
   /** Does one slice; true when the next should follow soon. `isClear`: this worker knows all its sessions. */
   step(view: View, isClear: boolean): boolean {
-    const round = this.#mustWait(view) ? null : this.#roundOf(view, isClear);
+    if (this.#mustWait(view)) return false;
+    const round = this.#roundOf(view, isClear);
+    // The first round of a view looks at every entry anyway.
+    const hasDue = this.#last?.view === view && this.#checkDue(view);
+    return (round !== null && this.#sweep(round)) || hasDue;
+  }
+
+  /** True when more entries may be due. */
+  #checkDue(view: View): boolean {
     const { log, now } = this.#options;
-    if (round === null) return false;
+    this.#hurryIfCrowded();
+    const untilMs = now() + sweepTurnMs;
+    const keys = log.agenda.findDue(now(), lookupsPerTurn);
+    const counts = { view, takesOver: !this.isSweeping, primary: 0, toTakeOver: 0, departed: 0 };
+    let lookups = 0;
+    for (const key of keys) {
+      if (lookups >= lookupsPerTurn || (lookups >= lookupsPerTurnMin && now() >= untilMs)) return true;
+      lookups += this.#check(counts, key);
+    }
+    return keys.length === lookupsPerTurn;
+  }
+
+  /** A crowded log keeps tombstones for a shorter time than they were scheduled for. */
+  #hurryIfCrowded(): void {
+    const { log, now } = this.#options;
+    if (!log.isCrowded) this.#wasCrowded = false;
+    else if (!this.#wasCrowded && now() - this.#hurriedAtMs >= hurryEveryMs) {
+      this.#wasCrowded = true;
+      this.#hurriedAtMs = now();
+      log.hurryTombstones();
+    }
+  }
+
+  #sweep(round: SweepCounts): boolean {
+    const { log, now } = this.#options;
     const [size, sessions, untilMs] = [log.size, log.own.sessions, now() + sweepTurnMs];
     const wanted = this.#lookupsLeft > 0 ? this.#lookupsLeft : lookupsPerTurn;
     this.#lookupsLeft = 0;
@@ -131,7 +166,7 @@ export class Housekeeping {
     const expired = Math.max(size - log.size, sessions - log.own.sessions);
     if (expired > lookups / 10) return true;
     this.#lookupsLeft = wanted - lookups;
-    return (round.isAwaited && this.done !== view) || lookups < wanted;
+    return (round.isAwaited && this.done !== round.view) || lookups < wanted;
   }
 
   /** Whether requests come first. They never do while room is short. */
@@ -157,13 +192,13 @@ export class Housekeeping {
   }
 
   #roundOf(view: View, isClear: boolean): SweepCounts | null {
-    const { log, now } = this.#options;
+    const { now } = this.#options;
     const isCurrent = (round: SweepCounts | null) => round?.view === view && round.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
     const isCounted = isCurrent(this.#last);
-    if (isCounted && (now() < this.#restUntilMs || this.#isQuiet())) return null;
+    if (isCounted && (now() < this.#restUntilMs || !this.isSweeping)) return null;
     this.#keys.length = 0;
-    const counts = { wraps: 0, primary: 0, buddy: 0, toTakeOver: 0, departed: 0 };
+    const counts = { wraps: 0, primary: 0, toTakeOver: 0, departed: 0 };
     const isAwaited = isClear && (this.done === null || !differsOnlyInOverrides(this.done, view));
     this.#round = {
       view,
@@ -171,20 +206,9 @@ export class Housekeeping {
       isComplete: isClear,
       takesOver: isClear && isCounted,
       firstTable: this.#table,
-      sinceMs: now(),
-      size: log.size,
-      sessions: log.own.sessions,
-      hasWorked: false,
       ...counts,
     };
     return this.#round;
-  }
-
-  #isQuiet(): boolean {
-    const { log, now } = this.#options;
-    const { size = 0, sessions = 0 } = this.#last ?? {};
-    const changed = Math.abs(log.size - size) + Math.abs(log.own.sessions - sessions);
-    return now() < this.#quietUntilMs && changed <= restShare * size && !isCrowded(log.room.usage);
   }
 
   #finish(round: SweepCounts): false {
@@ -200,47 +224,52 @@ export class Housekeeping {
     const pauseMs =
       isComplete && !takesOver && this.done !== view ? Math.min(takeOverAfterMsMax, toTakeOver / 2) : restMs;
     this.#restUntilMs = this.#options.now() + pauseMs;
-    const nowMs = this.#options.now();
-    const quietMs = Math.min(Math.max(quietFactor * (nowMs - round.sinceMs), quietMsMin), quietMsMax);
-    const isQuiet = takesOver && !round.hasWorked && toTakeOver + round.departed === 0;
-    this.#quietUntilMs = isQuiet ? nowMs + quietMs : 0;
     return false;
   }
 
-  /** Returns the cost in index lookups. */
-  #check(round: SweepCounts, key: Uint8Array): number {
+  /** Does what the entry needs now, and schedules the next look at it. Returns the cost in index lookups. */
+  #check(round: EntryCounts, key: Uint8Array): number {
     const { log, self, rank, now } = this.#options;
     const entry = log.findByKey(key);
     if (entry === null) return 1;
     const { primary, buddies } = assign(rank, round.view, placementOfKey(key));
     if (primary === self) return this.#checkOwn(round, key, entry);
-    if (this.#expiryOf(entry, now() - endedMarginMs) === 'forget') log.forget(key);
-    else if (!entry.isDeleted && this.#expiryOf(entry, now()) === 'keep') {
-      if (buddies.includes(self)) round.buddy += 1;
-      if (log.isOwn(entry)) round.departed += 1;
-    }
+    const [nowMs, until] = [now(), keptUntil(entry, this.#options)];
+    if (nowMs <= until) {
+      if (!entry.isDeleted && log.isOwn(entry)) round.departed += 1;
+      log.agenda.schedule(key, until, !entry.isDeleted && buddies.includes(self) ? 'buddy' : 'other');
+    } else if (this.#expiryOf(entry, nowMs - endedMarginMs) === 'forget') log.forget(key);
+    else
+      log.agenda.schedule(key, nowMs <= until + endedMarginMs ? until + endedMarginMs : nowMs + recheckMs, 'expired');
     return 1;
   }
 
-  #checkOwn(round: SweepCounts, key: Uint8Array, found: IndexEntry): number {
+  #checkOwn(round: EntryCounts, key: Uint8Array, found: IndexEntry): number {
     const { log, sessions } = this.#options;
     const expiry = this.#ownExpiryOf(found);
     const isToTakeOver = round.takesOver && !log.isOwn(found) && this.#hasRoomFor(found);
-    const isToRest =
-      expiry === 'keep' &&
-      log.isOwn(found) &&
-      this.#isAtRest(found) &&
-      found.askedUntil > 0 &&
-      found.size > found.bytes + restingBytesMax;
+    const isToRest = expiry === 'keep' && log.isOwn(found) && this.#isAtRest(found) && hasSurplus(found);
     const isDue = expiry !== 'keep' || isToTakeOver || isToRest;
-    round.hasWorked ||= isDue;
     if (isToRest) log.maintenance.rewrite(key, sessions.rewriteSource, 'change');
     else if (isDue) sessions.maintain(key, expiry, 'background');
     if (isToTakeOver) this.#toTakeOver = Math.max(0, this.#toTakeOver - 1);
     const entry = isDue ? log.findByKey(key) : found;
     if (entry?.isDeleted === false) round.primary += 1;
     if (entry !== null && !log.isOwn(entry)) round.toTakeOver += 1;
+    if (entry !== null) log.agenda.schedule(key, this.#ownDueOf(entry), 'other');
     return isDue ? lookupsPerWrite + found.chain / bytesPerLookup : 1;
+  }
+
+  /** When a session of this worker next needs something. What could not be done now is tried again in the next second. */
+  #ownDueOf(entry: IndexEntry): number {
+    const { log, now } = this.#options;
+    const [nowMs, restsAt] = [now(), this.#restsAt(entry)];
+    let dueAt = keptUntil(entry, this.#options);
+    // While there are rounds, they take it over.
+    if (!log.isOwn(entry)) dueAt = this.isSweeping ? dueAt : nowMs;
+    else if (hasSurplus(entry)) dueAt = Math.min(dueAt, restsAt);
+    if (entry.isDeleted && log.isCrowded) dueAt = Math.min(dueAt, restsAt >= nowMs ? restsAt : nowMs + recheckMs);
+    return Math.max(dueAt, nowMs);
   }
 
   /** For a session in a segment that is to be freed. Returns false if it is this worker's, and cannot be copied now. */
@@ -263,8 +292,12 @@ export class Housekeeping {
   }
 
   /** No retry and no Idempotency-Key can ask for one of its responses any more. */
-  #isAtRest({ askedUntil }: IndexEntry): boolean {
-    return this.#options.now() > askedUntil + logKeptMs(this.#options);
+  #isAtRest(entry: IndexEntry): boolean {
+    return this.#options.now() > this.#restsAt(entry);
+  }
+
+  #restsAt({ askedUntil }: IndexEntry): number {
+    return askedUntil + logKeptMs(this.#options);
   }
 
   /** For a session whose primary this worker is. */

@@ -9,6 +9,7 @@ import {
   excessBytes,
   findRequest,
   hasRoom,
+  isShortOfRoom,
   type KeyName,
   type LogStats,
   numberOf,
@@ -256,15 +257,20 @@ export class LogEngine implements Engine {
     const [bytesBefore, endedBytes] = [record.bytes, isSuccessor ? this.#endedBytes.get(request) : undefined];
     if (isNew && endedBytes === undefined && !this.#hasRoom(bytesOfAll(input.change.set))) {
       this.#work.refused += 1;
+      this.#options.pace.markActive();
       return { kind: 'full' };
     }
     const old = this.#replacedBy(input.bury);
     // If the old session has had another primary since the request opened it, the request's data is outdated.
     if (old === 'wait' || (old !== 'missing' && !old.running.includes(request))) return unknown;
     const verdict = this.#sessions.append(session, old === 'missing' ? null : old, commit, endedBytes);
-    if (verdict.kind === 'unwritable')
+    if (verdict.kind === 'unwritable') {
       this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.lastRefusal };
+      this.#options.pace.markActive();
+    }
     if (verdict.kind !== 'safe') return verdict;
+    // Without a buddy, the last report of a dead worker is all that says how many sessions were lost.
+    if ((isNew || input.destroy) && this.view?.copies === 1) this.#options.pace.addWork(1);
     this.#work.replication.record(0);
     if (input.destroy) this.#endedBytes.set(request, bytesBefore);
     else this.#work.sessionBytes.record(record.bytes);
@@ -389,7 +395,10 @@ export class LogEngine implements Engine {
 
   #makeRoom(priority: 'new' | 'change', bytes: number, growth: number): void {
     const { room } = this.#log;
-    if (room.has(priority, bytes, growth)) return;
+    const fits = room.has(priority, bytes, growth);
+    // The workers make room for each other in their regular turns.
+    if (!fits || isShortOfRoom(room.usage)) this.#options.pace.markActive();
+    if (fits) return;
     room.measure();
     if (!room.has(priority, bytes)) this.#background.compactNow(() => room.has(priority, bytes));
     const hasFileRoom = room.has(priority, bytes);

@@ -39,11 +39,11 @@ import {
   workingRecord,
 } from '@limpet/core';
 import { safe, unwritable, type Verdict } from '@limpet/session';
-import { processPace } from '@limpet/transport';
+import { idleTurnMs, type Pace } from '@limpet/transport';
 import { estimateSize, estimateSizeAfter, type RecordInput } from '../files/entries.ts';
+import type { IndexEntry } from '../files/index-rows.ts';
 import type { RewriteSource } from '../files/log-maintenance.ts';
 import { isRetiredLog } from '../files/log-set.ts';
-import type { IndexEntry } from '../files/session-index.ts';
 import type { SessionLog } from '../files/session-log.ts';
 import type { Expiry } from '../rules/expiry.ts';
 import type { Ownership } from '../rules/ownership.ts';
@@ -73,8 +73,8 @@ export interface LogEngineOptions {
   readonly done: (view: View) => void;
   /** How long requests wait for this worker at present. Default: not at all. */
   readonly waitMs?: () => number;
-  /** Calls `act` every `ms`, and returns a function that stops it. Default: the process's shared timer. */
-  readonly every?: (ms: number, act: () => void) => () => void;
+  /** Gives the engine its turns. */
+  readonly pace: Pick<Pace, 'every' | 'isIdle' | 'markActive' | 'addWork'>;
 }
 
 /** What the engine does for its sessions. */
@@ -97,6 +97,8 @@ export const lostBy = 'lost';
 const changeBytesMargin = 1_024;
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
+/** The turns of an idle cluster come too seldom to keep a session with a shorter idle limit alive while a request runs on it. */
+const shortLifeMs = 4 * idleTurnMs;
 
 /** The sessions whose primary this worker is. All writes to the log are synchronous. */
 export class PrimarySessions {
@@ -113,6 +115,10 @@ export class PrimarySessions {
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
   firstView: ViewNumber | null = null;
   #enteredAtMs = 0;
+  /** The last use of any session. */
+  usedAtMs = 0;
+  /** Sessions with a short idle limit on which requests may run. */
+  readonly #shortLived = new Set<LiveSession>();
 
   constructor(options: LogEngineOptions & PrimaryHooks, ownership: Ownership) {
     this.#options = options;
@@ -157,7 +163,7 @@ export class PrimarySessions {
     const session = this.#load(id);
     if (session === null) return 'missing';
     if (!session.isInOwnLog) claimed();
-    return session === known ? session : this.#add(session, this.#quota.admitsLoaded());
+    return session === known ? session : this.#add(session, this.#renewQuota().admitsLoaded());
   }
 
   #add(session: LiveSession, isCached: boolean): LiveSession {
@@ -360,7 +366,7 @@ export class PrimarySessions {
     session.isInOwnLog = true;
     session.loggedUseAt = record.touchedAt;
     log.shorten(record);
-    if (commit.create !== null && this.unborn.delete(id)) this.#add(session, this.#quota.admitsCreated());
+    if (commit.create !== null && this.unborn.delete(id)) this.#add(session, this.#renewQuota().admitsCreated());
     else this.live.grown(record.bytes - bytesBefore + asked.kept.length * responseBytes);
     if (old !== null) this.#options.renewed(id);
     return safe;
@@ -408,9 +414,9 @@ export class PrimarySessions {
     const { record } = session;
     if (record.deleted || record.mark.version === 0) return;
     const { now, idleMs } = this.#options;
-    // A WebSocket uses its session without a request.
-    processPace.markActive();
+    if ((record.lifeMs ?? idleMs) < shortLifeMs) this.#keepAwakeFor(session);
     touch(record, now());
+    this.usedAtMs = record.touchedAt;
     session.graceMs = 0;
     const unloggedMs = record.touchedAt - session.loggedUseAt;
     // By now other workers may have dropped the session from their indexes, and only a whole record restores it.
@@ -419,12 +425,25 @@ export class PrimarySessions {
     if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
   }
 
+  #keepAwakeFor(session: LiveSession): void {
+    this.#shortLived.add(session);
+    this.#options.pace.markActive();
+  }
+
   /** In every turn: shrinks the cache and logs uses when that is due, a slice at a time. True when the next slice should follow soon. */
   tick(): boolean {
     const now = this.#options.now();
-    if (this.#quota.renew(now)) this.live.keepIdleTransients();
+    for (const session of this.#shortLived) if (session.running.length === 0) this.#shortLived.delete(session);
+    if (this.#shortLived.size > 0) this.#options.pace.markActive();
+    this.#renewQuota(now);
     const isEvicting = this.#evict(now);
     return this.#logBatch(now) || isEvicting;
+  }
+
+  /** Also before each admission, because the turns of an idle cluster are far apart. */
+  #renewQuota(now = this.#options.now()): CacheQuota {
+    if (this.#quota.renew(now)) this.live.keepIdleTransients();
+    return this.#quota;
   }
 
   #evict(now: number): boolean {

@@ -17,7 +17,7 @@ const rowsPerScan = 256;
 const rewriteBytes = 1_024;
 
 /** Goes through the sessions that need one segment, in slices. */
-class SegmentScan {
+export class SegmentScan {
   readonly log: number;
   readonly segment: number;
   readonly #index: SessionIndex;

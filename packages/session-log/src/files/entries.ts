@@ -16,6 +16,7 @@ import {
   type WorkingRecord,
   workingRecord,
 } from '@limpet/core';
+import { type IndexEntry, keyBytes as indexKeyBytes } from './index-rows.ts';
 import {
   ByteReader,
   type ByteWriter,
@@ -41,7 +42,6 @@ import {
   toSeconds,
 } from './record-head.ts';
 import type { Segments } from './segments.ts';
-import { type IndexEntry, keyBytes as indexKeyBytes } from './session-index.ts';
 
 export type CopiedEntry = Pick<IndexEntry, 'epoch' | 'hasReturned'>;
 

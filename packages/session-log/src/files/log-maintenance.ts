@@ -8,7 +8,7 @@ import {
   type WritePriority,
 } from '@limpet/core';
 import { tombstonesMax } from '../rules/expiry.ts';
-import { Compaction, Reclamation } from './compaction.ts';
+import { Compaction, Reclamation, SegmentScan } from './compaction.ts';
 import type { RecordInput } from './entries.ts';
 import type { LogRoom } from './log-room.ts';
 import { type FollowedLog, isRetiredLog, type LogSet } from './log-set.ts';
@@ -30,6 +30,7 @@ interface MaintainedParts {
   readonly log: {
     idOf(key: Uint8Array): SessionId | null;
     load(id: SessionId): WorkingRecord | null;
+    forget(key: Uint8Array): void;
     write(entries: readonly RecordInput[], priority: WritePriority): boolean;
   };
   readonly room: LogRoom;
@@ -46,6 +47,7 @@ export class LogMaintenance {
   readonly #parts: MaintainedParts;
   readonly #compaction: Compaction;
   readonly #reclamation: Reclamation;
+  #voidScan: SegmentScan | null = null;
   /** Responses that compaction has had to copy since the last `runPeriodicWork`. They are not live, but it would copy them again and again. */
   #keptResponseBytes = 0;
   /** The segments that have got notes since the last `runPeriodicWork`, and between the two before. */
@@ -68,6 +70,21 @@ export class LogMaintenance {
   /** Voids what was read in freed segments (`LogSet.dropFreed`). */
   dropFreed(isMember: (name: string) => boolean): void {
     this.#parts.logs.dropFreed(isMember);
+  }
+
+  /** Does about `bytesMax` of work to remove the index entries whose segments are gone, and returns true if there may be more. */
+  forgetVoid(bytesMax: number): boolean {
+    const { index, logs, log } = this.#parts;
+    if (this.#voidScan?.isDone !== false) {
+      const next = logs.all.find(({ hasVoid }) => hasVoid);
+      if (next === undefined) return false;
+      next.hasVoid = false;
+      this.#voidScan = new SegmentScan(index, next.number, next.firstSegment - 1);
+    }
+    return this.#voidScan.step(bytesMax, (key) => {
+      log.forget(key);
+      return true;
+    });
   }
 
   /** Counts torn records, and closes logs that are gone (`LogSet.tidy`). */

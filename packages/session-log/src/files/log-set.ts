@@ -38,6 +38,8 @@ export interface FollowedLog {
   readonly reader: LogReader | null;
   /** Index entries that point below this segment are void. */
   firstSegment: number;
+  /** The index may have such entries. */
+  hasVoid: boolean;
   /** The `size` of the sessions and tombstones whose newest record is in it. */
   live: number;
   /** The same sizes, by the segment in which their chain of records begins. */
@@ -268,6 +270,7 @@ export class LogSet {
     const reader = isOwn ? null : new LogReader(segments);
     const counts = {
       firstSegment: 0,
+      hasVoid: false,
       live: 0,
       liveIn: new Map(),
       departedIn: 0,
@@ -296,6 +299,7 @@ export function raiseFirstSegment(log: FollowedLog, first: number): void {
   log.firstSegment = Math.max(log.firstSegment, first);
   for (const [segment, live] of log.liveIn) {
     if (segment >= log.firstSegment) continue;
+    log.hasVoid = true;
     log.live -= live;
     log.liveIn.delete(segment);
   }

@@ -1,182 +1,5 @@
-import { type RecordPosition, type SessionSummary, toSeconds } from './record-head.ts';
-
-/** Where the newest record of a session is, and what is known without reading it. */
-export interface IndexEntry extends RecordPosition, SessionSummary {
-  /** The number that this process has given to the log. From 1. */
-  readonly log: number;
-}
-
-/** The part of an entry that does not come from the head of its record. */
-export type EntryLocation = Pick<IndexEntry, keyof RecordPosition | 'log' | 'touchedAt'>;
-
-/** The prefix of an id that serves as its key. It omits the MAC and two of the 16 random bytes, and is still unique. */
-export const keyBytes = 20;
-export const keyWords = keyBytes / 4;
-
-const logAt = keyWords;
-const [segmentAt, offsetAt, lengthAt, baseAt, chainAt, versionAt, bytesAt, lifeAt] = [6, 7, 8, 9, 10, 11, 12, 13];
-const [formerLifeAt, expiresAt, sizeAt, askedAt] = [14, 15, 16, 17];
-const rowWords = 22;
-/** The last four words of a row, indexed as two 64-bit floats. */
-const [epochAt, touchedAt] = [9, 10];
-/** These share a word with the number of the log. */
-const [deletedBit, evictableBit, returnedBit] = [1 << 29, 1 << 28, 1 << 27];
-const logMask = returnedBit - 1;
-const pageShift = 10;
-const pageRows = 1 << pageShift;
-const pageBytes = pageRows * rowWords * 4;
-
-interface Page {
-  readonly words: Uint32Array;
-  readonly floats: Float64Array;
-}
-
-const wordOf = (row: number): number => (row & (pageRows - 1)) * rowWords;
-
-/** The entries of the index, 88 bytes each, numbered from 1 without gaps. They are kept in pages, so that growth copies nothing. */
-export class IndexRows {
-  readonly #pages: Page[] = [];
-  /** The number of rows, and so the number of the last one. */
-  count = 0;
-
-  get bytes(): number {
-    return this.#pages.length * pageBytes;
-  }
-
-  /** Appends a row that has only its key, and returns its number. */
-  add(key: Uint32Array): number {
-    const row = this.count + 1;
-    if (row >> pageShift === this.#pages.length) this.#pages.push(makePage());
-    const { words } = this.#pageOf(row);
-    for (let at = 0; at < keyWords; at += 1) words[wordOf(row) + at] = key[at] ?? 0;
-    this.count = row;
-    return row;
-  }
-
-  /** Removes a row. The last row takes its number. */
-  remove(row: number): void {
-    const [from, to] = [this.#pageOf(this.count).words, this.#pageOf(row).words];
-    for (let at = 0; at < rowWords; at += 1) to[wordOf(row) + at] = from[wordOf(this.count) + at] ?? 0;
-    this.count -= 1;
-    // One empty page stays, so that a count near the end of a page does not allocate again and again.
-    if (this.#pages.length > (this.count >> pageShift) + 2) this.#pages.pop();
-  }
-
-  keyWord(row: number, at: number): number {
-    return this.#pageOf(row).words[wordOf(row) + at] ?? 0;
-  }
-
-  hasKey(row: number, key: Uint32Array): boolean {
-    const { words } = this.#pageOf(row);
-    const word = wordOf(row);
-    for (let at = keyWords - 1; at >= 0; at -= 1) if (words[word + at] !== key[at]) return false;
-    return true;
-  }
-
-  /** The key's words as little-endian bytes. */
-  key(row: number): Uint8Array {
-    const { words } = this.#pageOf(row);
-    const key = new Uint8Array(keyBytes);
-    for (let byte = 0; byte < keyBytes; byte += 1) {
-      key[byte] = (words[wordOf(row) + (byte >> 2)] ?? 0) >>> (8 * (byte & 3));
-    }
-    return key;
-  }
-
-  chain(row: number): number {
-    return this.#pageOf(row).words[wordOf(row) + chainAt] ?? 0;
-  }
-
-  /** Whether the session needs this segment of the log, or an earlier one. */
-  needs(row: number, log: number, segment: number): boolean {
-    const { words } = this.#pageOf(row);
-    const word = wordOf(row);
-    return ((words[word + logAt] ?? 0) & logMask) === log && (words[word + baseAt] ?? 0) <= segment;
-  }
-
-  /** Whether it is an evictable session in this log, and has or has not returned. */
-  isEvictable(row: number, log: number, hasReturned: boolean): boolean {
-    return this.#pageOf(row).words[wordOf(row) + logAt] === (log | evictableBit | (hasReturned ? returnedBit : 0));
-  }
-
-  /** The log of an evictable session that has not returned; 0 for any other. */
-  logOfUnreturned(row: number): number {
-    const log = this.#pageOf(row).words[wordOf(row) + logAt] ?? 0;
-    return (log & ~logMask) === evictableBit ? log & logMask : 0;
-  }
-
-  touchedAt(row: number): number {
-    return this.#pageOf(row).floats[(wordOf(row) >> 1) + touchedAt] ?? 0;
-  }
-
-  read(row: number): IndexEntry {
-    const { words, floats } = this.#pageOf(row);
-    const word = wordOf(row);
-    const log = words[word + logAt] ?? 0;
-    return {
-      log: log & logMask,
-      segment: words[word + segmentAt] ?? 0,
-      offset: words[word + offsetAt] ?? 0,
-      length: words[word + lengthAt] ?? 0,
-      base: words[word + baseAt] ?? 0,
-      chain: words[word + chainAt] ?? 0,
-      version: words[word + versionAt] ?? 0,
-      bytes: words[word + bytesAt] ?? 0,
-      lifeSeconds: words[word + lifeAt] ?? 0,
-      formerLifeSeconds: words[word + formerLifeAt] ?? 0,
-      expiresAt: 1_000 * (words[word + expiresAt] ?? 0),
-      epoch: floats[(word >> 1) + epochAt] ?? 0,
-      touchedAt: floats[(word >> 1) + touchedAt] ?? 0,
-      size: words[word + sizeAt] ?? 0,
-      askedUntil: 1_000 * (words[word + askedAt] ?? 0),
-      isDeleted: (log & deletedBit) !== 0,
-      isEvictable: (log & evictableBit) !== 0,
-      hasReturned: (log & returnedBit) !== 0,
-    };
-  }
-
-  write(row: number, location: EntryLocation, summary: SessionSummary): void {
-    const { words, floats } = this.#pageOf(row);
-    const word = wordOf(row);
-    words[word + logAt] =
-      location.log |
-      (summary.isDeleted ? deletedBit : 0) |
-      (summary.isEvictable ? evictableBit : 0) |
-      (summary.hasReturned ? returnedBit : 0);
-    words[word + sizeAt] = summary.size;
-    words[word + askedAt] = toSeconds(summary.askedUntil);
-    words[word + segmentAt] = location.segment;
-    words[word + offsetAt] = location.offset;
-    words[word + lengthAt] = location.length;
-    words[word + baseAt] = summary.base;
-    words[word + chainAt] = summary.chain;
-    words[word + versionAt] = summary.version;
-    words[word + bytesAt] = summary.bytes;
-    words[word + lifeAt] = summary.lifeSeconds;
-    words[word + formerLifeAt] = summary.formerLifeSeconds;
-    words[word + expiresAt] = toSeconds(summary.expiresAt);
-    floats[(word >> 1) + epochAt] = summary.epoch;
-    floats[(word >> 1) + touchedAt] = location.touchedAt;
-  }
-
-  /** Marks the session as returned. Keeps the time of a later use. */
-  touch(row: number, usedAt: number): void {
-    const { words, floats } = this.#pageOf(row);
-    words[wordOf(row) + logAt] = (words[wordOf(row) + logAt] ?? 0) | returnedBit;
-    const float = (wordOf(row) >> 1) + touchedAt;
-    if (usedAt > (floats[float] ?? 0)) floats[float] = usedAt;
-  }
-
-  #pageOf(row: number): Page {
-    return this.#pages[row >> pageShift] as Page;
-  }
-}
-
-/** No thread shares a page. V8 starts a full collection for every few megabytes of new ArrayBuffers, but does not count shared ones. */
-function makePage(): Page {
-  const buffer = new SharedArrayBuffer(pageBytes);
-  return { words: new Uint32Array(buffer), floats: new Float64Array(buffer) };
-}
+import { type EntryLocation, type IndexEntry, IndexRows, keyWords, type Standing } from './index-rows.ts';
+import type { SessionSummary } from './record-head.ts';
 
 /** With a million sessions, resizing or scanning one table takes less than a millisecond. */
 const tableCount = 2_048;
@@ -219,6 +42,11 @@ export class SessionIndex {
     return this.#rows.count;
   }
 
+  /** The number of sessions whose standing is `buddy`. */
+  get buddies(): number {
+    return this.#rows.buddies;
+  }
+
   /** The memory of all rows and tables, including the free ones. */
   get bytes(): number {
     return this.#rows.bytes + 4 * this.#slots;
@@ -250,6 +78,24 @@ export class SessionIndex {
     const log = this.#rows.logOfUnreturned(row);
     this.#rows.touch(row, usedAt);
     return log;
+  }
+
+  /** Says when `findDue` has to return the session again, in Unix milliseconds. A write that may bring that forward makes it due at once. */
+  schedule(id: Uint8Array, dueAt: number, standing: Standing): void {
+    const row = this.#rowOf(id, 0);
+    if (row !== 0) this.#rows.schedule(row, Math.floor(dueAt / 1_000) + 1, standing);
+  }
+
+  /** Up to `count` sessions that are due. They stay so until they are scheduled or deleted. */
+  findDue(nowMs: number, count: number): Uint8Array[] {
+    const keys: Uint8Array[] = [];
+    this.#rows.findDue(Math.floor(nowMs / 1_000), count, keys);
+    return keys;
+  }
+
+  /** Makes the tombstones in this log due. */
+  hurryTombstones(log: number): void {
+    this.#rows.hurryTombstones(log);
   }
 
   delete(id: Uint8Array, at = 0): boolean {

@@ -13,6 +13,7 @@ import {
 } from '@limpet/core';
 import { tombstonesMax } from '../rules/expiry.ts';
 import { estimateSize, headOf, idOf, idOfRecord, loadSession, type RecordInput, rawId, writeBody } from './entries.ts';
+import type { IndexEntry } from './index-rows.ts';
 import { type LogFiles, type LogState, nodeFiles, reasonOf } from './log-files.ts';
 import { hasDeparted, LogMaintenance } from './log-maintenance.ts';
 import { LogRoom } from './log-room.ts';
@@ -20,7 +21,7 @@ import { countEntry, type FollowedLog, type FollowResult, LogSet } from './log-s
 import { LogWriter } from './log-writer.ts';
 import { ByteReader, ByteWriter } from './record-body.ts';
 import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
-import { type EvictionCandidates, type IndexEntry, SessionIndex } from './session-index.ts';
+import { type EvictionCandidates, SessionIndex } from './session-index.ts';
 
 export interface SessionLogOptions {
   /** The folder with all logs of the cluster. */
@@ -37,6 +38,8 @@ export interface SessionLogOptions {
   /** A file on the same file system, which holds a little room back for the time when that is full. */
   readonly sparePath?: string;
   readonly files?: LogFiles;
+  /** Called after each write to this process's log. */
+  readonly onAppend?: (bytes: number) => void;
 }
 
 const segmentBytesMinDefault = 4 * 1024 * 1024;
@@ -57,10 +60,13 @@ const shortenGapShare = 1 / 4;
 export class SessionLog {
   readonly #bounds: RequestLogBounds;
   readonly #isSynced: boolean;
+  readonly #onAppend: SessionLogOptions['onAppend'];
   readonly #index = new SessionIndex();
   readonly #logs: LogSet;
   readonly #writer: LogWriter;
   readonly room: LogRoom;
+  /** When housekeeping has to look at each entry of the index, and what it has counted. */
+  readonly agenda: Pick<SessionIndex, 'schedule' | 'findDue' | 'buddies'> = this.#index;
   readonly maintenance: LogMaintenance;
   readonly #segmentBytesMin: number;
   readonly #bytes = new ByteWriter();
@@ -77,6 +83,7 @@ export class SessionLog {
     const { folder, name, files = nodeFiles, segmentBytesMin = segmentBytesMinDefault } = options;
     this.#bounds = options.bounds ?? boundsDefault;
     this.#isSynced = options.isSynced ?? false;
+    this.#onAppend = options.onAppend;
     this.#logs = new LogSet(files, folder, name);
     const { own } = this.#logs;
     const { bytesMax = Number.MAX_SAFE_INTEGER, sparePath = null } = options;
@@ -212,6 +219,7 @@ export class SessionLog {
     // An earlier record of the same write may have changed the entry.
     for (const { record, head, before, offset } of sealed)
       this.#learn(this.#logs.own, record, head, segment.number, offset, entries.length === 1 ? before : undefined);
+    this.#onAppend?.(written.length);
     return true;
   }
 
@@ -275,6 +283,11 @@ export class SessionLog {
     return this.#index.visit(table, (key, entry) => {
       if (!this.#dropIfVoid(key, entry)) visit(key, entry);
     });
+  }
+
+  /** Makes the tombstones in this process's log due. */
+  hurryTombstones(): void {
+    this.#index.hurryTombstones(this.#logs.own.number);
   }
 
   /** As `SessionIndex.findEvictable`, in this process's log. */

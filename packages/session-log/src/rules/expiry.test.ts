@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideExpiry } from './expiry.ts';
+import { decideExpiry, keptUntil } from './expiry.ts';
 
 const minute = 60_000;
 const lifetimes = { idleMs: 30 * minute, deadlineMs: 10_000 };
@@ -21,4 +21,17 @@ test.each([
   ],
 ])('decides the expiry of %s', (_, life, minutes, expected) => {
   expect(decideExpiry({ ...session, ...life }, lifetimes, minutes * minute)).toBe(expected);
+});
+
+test('says until when a session or a tombstone is kept, to the millisecond', () => {
+  const seconds = [0, 1, 20, 1_800, 3_600];
+  for (const isDeleted of [false, true])
+    for (const expiresAt of [minute, 31 * minute, 1_000 * minute])
+      for (const lifeSeconds of seconds)
+        for (const formerLifeSeconds of seconds) {
+          const life = { isDeleted, touchedAt: 5_000, expiresAt, lifeSeconds, formerLifeSeconds };
+          const until = keptUntil(life, lifetimes);
+          const areKept = [until, until + 1].map((nowMs) => decideExpiry(life, lifetimes, nowMs) === 'keep');
+          expect(areKept, JSON.stringify(life)).toEqual([true, false]);
+        }
 });

@@ -18,12 +18,10 @@ export type Expiry = 'keep' | 'end' | 'forget';
 export const tombstonesMax = 100_000;
 
 export function decideExpiry(life: IndexedLifetime, lifetimes: Lifetimes, nowMs: number): Expiry {
-  const { isDeleted, touchedAt, expiresAt, lifeSeconds, formerLifeSeconds } = life;
-  const retryMs = logKeptMs(lifetimes);
-  if (nowMs > expiresAt + retryMs) return 'forget';
+  const { isDeleted, touchedAt, expiresAt, lifeSeconds } = life;
+  if (nowMs > expiresAt + logKeptMs(lifetimes)) return 'forget';
   const idleForMs = nowMs - touchedAt - 2 * touchGraceMs(lifetimes);
-  const formerMs = formerLifeSeconds === 0 ? 0 : Math.max(1_000 * formerLifeSeconds, lifetimes.idleMs);
-  const isNeeded = idleForMs <= Math.max(formerMs, retryMs);
+  const isNeeded = idleForMs <= neededMs(life, lifetimes);
   if (isDeleted) {
     const isYoung = nowMs - touchedAt <= tombstoneKeptMs(lifetimes);
     return isNeeded || isYoung ? 'keep' : 'forget';
@@ -31,4 +29,19 @@ export function decideExpiry(life: IndexedLifetime, lifetimes: Lifetimes, nowMs:
   if (nowMs > expiresAt) return 'end';
   if (idleForMs <= (1_000 * lifeSeconds || lifetimes.idleMs)) return 'keep';
   return isNeeded ? 'end' : 'forget';
+}
+
+/** The last moment at which `decideExpiry` says `keep`, unless the session is used again. */
+export function keptUntil(life: IndexedLifetime, lifetimes: Lifetimes): number {
+  const { isDeleted, touchedAt, expiresAt, lifeSeconds } = life;
+  const idleSince = touchedAt + 2 * touchGraceMs(lifetimes);
+  if (!isDeleted) return Math.min(expiresAt, idleSince + (1_000 * lifeSeconds || lifetimes.idleMs));
+  const neededUntil = Math.max(idleSince + neededMs(life, lifetimes), touchedAt + tombstoneKeptMs(lifetimes));
+  return Math.min(expiresAt + logKeptMs(lifetimes), neededUntil);
+}
+
+/** For so long after its last use, an older record of the session may pass for live, or a retry may ask for it. */
+function neededMs({ formerLifeSeconds }: IndexedLifetime, lifetimes: Lifetimes): number {
+  const formerMs = formerLifeSeconds === 0 ? 0 : Math.max(1_000 * formerLifeSeconds, lifetimes.idleMs);
+  return Math.max(formerMs, logKeptMs(lifetimes));
 }

@@ -23,6 +23,8 @@ export interface ControlPeer {
   seen: ViewNumber | null;
   /** It has proven that it knows the cluster's key: a supervisor, this one or one before, has welcomed it. */
   readonly isProven: boolean;
+  /** False for a process of an earlier release. */
+  readonly takesPings: boolean;
   /** A peer that cannot keep up is cut off; it comes back and gets what it missed. */
   send(message: FromSupervisor, atOnce?: boolean): void;
 }
@@ -58,6 +60,7 @@ interface Replies {
   readonly create: 'created';
   readonly spawn: 'spawned';
   readonly probe: 'probed';
+  readonly ping: 'pong';
   readonly 'stand-by': 'standing-by';
 }
 
@@ -101,13 +104,13 @@ export class ControlServer {
     const timer = new InputTimeout(() => link.close(), helloMs);
     const admit = (hello: Hello, isProven: boolean): void => {
       timer.clear();
-      const { role, name, incarnation, seen } = hello;
+      const { role, name, incarnation, seen, takesPings = false } = hello;
       const send: ControlPeer['send'] = (message, atOnce = false) => {
         if (!link.send(message)) link.close();
         else if (atOnce) link.flush();
       };
       // Added before `admit`, because the hello may trigger a view that this peer must receive.
-      const candidate: ControlPeer = { role, name, incarnation, seen, isProven, send };
+      const candidate: ControlPeer = { role, name, incarnation, seen, isProven, takesPings, send };
       peer = candidate;
       this.#peers.add(candidate);
       if (this.handlers?.admit(hello, candidate)) return;

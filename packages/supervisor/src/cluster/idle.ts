@@ -1,9 +1,12 @@
-import { type FSWatcher, watch } from 'node:fs';
+import { watch } from 'node:fs';
 import { join } from 'node:path';
+import type { ControlMessage } from '../base/control-server.ts';
 import { namesIn } from '../base/files.ts';
 import type { NodeSlot } from '../processes/slot.ts';
+import { watchNames } from '../run-directory/folder-watch.ts';
 import type { ClusterContext } from './context.ts';
 import { isPlacementPublished } from './placement.ts';
+import { checkAwaited, collectReports } from './reports.ts';
 
 /** Longer than the intervals of all reports, so that the figures are complete when the cluster becomes idle. */
 const idleAfterMs = 2_500;
@@ -13,14 +16,17 @@ const checkMs = 250;
 /** The cluster wakes when the events have paused this long: a recursive deletion fails if files are restored in the middle of it. */
 const eventPauseMs = 50;
 
+type Watcher = { close(): void };
+
 /**
- * Declares the cluster idle when no process has had anything to do for a while, and wakes all of them when one has. An idle cluster does
- * not poll: a death shows by the exit event or the closed link, and a file by the events of its folder. Returns the function that ends this.
+ * Declares the cluster idle when its processes have done no more than serve some requests for a while, and wakes all of them when one has
+ * more to do. An idle cluster does not poll: a death shows by the exit event or the closed link, a hang by a request that waits, and a file
+ * by the events of its folder. Returns the function that ends this.
  */
 export function watchIdleness(cluster: ClusterContext): () => void {
   const { pace } = cluster.environment;
   let activeAtMs = performance.now();
-  let watchers: FSWatcher[] = [];
+  let watchers: Watcher[] = [];
   const unwatch = (): void => {
     for (const watcher of watchers.splice(0)) watcher.close();
   };
@@ -34,6 +40,7 @@ export function watchIdleness(cluster: ClusterContext): () => void {
     const quietMs = performance.now() - activeAtMs;
     if (quietMs < watchAfterMs) unwatch();
     else if (watchers.length === 0) watchers = watchFolders(cluster);
+    else if (pace.isIdle) void collectReports(cluster);
     else if (quietMs >= idleAfterMs) pace.setIdle(true);
   });
   return () => {
@@ -41,6 +48,22 @@ export function watchIdleness(cluster: ClusterContext): () => void {
     unwatch();
     pace.markActive();
   };
+}
+
+/** A process has had work, and says how much of the cluster's attention that needs. */
+export function onActivity(cluster: ClusterContext, { wantsTurn, awaited }: ControlMessage & { kind: 'active' }): void {
+  if (awaited !== undefined) checkAwaited(cluster, awaited);
+  else if (wantsTurn) cluster.environment.pace.takeTurnSoon();
+  else cluster.environment.pace.markActive();
+}
+
+/**
+ * A balancer has requests. That keeps the cluster awake only while a version is judged by its errors, or while a process has no exit event:
+ * how it has died decides which requests are retried, and only polling shows that.
+ */
+export function onServing({ environment, desired }: ClusterContext): void {
+  const isJudging = desired.now.versions.slice(1).some(({ kept }) => kept === undefined);
+  if (isJudging || environment.watch.hasOthers) environment.pace.markActive();
 }
 
 /** Whether the supervisor waits for something that only its periodic tasks would notice. */
@@ -60,23 +83,34 @@ function isBusy(cluster: ClusterContext): boolean {
   );
 }
 
-/** Wakes the cluster when a session log grows or a file is deleted, and reads new output. Without a watch the cluster stays active. */
-function watchFolders({ run, environment, sessionLog }: ClusterContext): FSWatcher[] {
-  const { pace, outputs, sockets } = environment;
+/** Returns a function that calls `act` once its own calls have paused. */
+function afterEvents(act: () => void): () => void {
   let timer: NodeJS.Timeout | undefined;
-  const wake = (): void => {
+  return () => {
     clearTimeout(timer);
-    timer = setTimeout(() => pace.markActive(), eventPauseMs).unref();
+    timer = setTimeout(act, eventPauseMs).unref();
   };
-  const logs = sessionLog === null ? [] : namesIn(sessionLog.logs).map((name) => join(sessionLog.logs, name));
-  const folders = [run.path, sockets, ...(sessionLog === null ? [] : [sessionLog.path, sessionLog.logs]), ...logs];
-  const watchers: FSWatcher[] = [];
+}
+
+/** Acts when a file is deleted, and reads new output. Without a watch the cluster stays active. */
+function watchFolders({ run, environment, sessionLog }: ClusterContext): Watcher[] {
+  const { pace, outputs, sockets } = environment;
+  const wake = afterEvents(() => pace.markActive());
+  const turn = afterEvents(() => pace.takeTurnSoon());
+  const watchers: Watcher[] = [];
+  const add = (folder: string, listener: (event: string) => void): void =>
+    void watchers.push(watch(folder, listener).on('error', wake).unref());
   try {
-    for (const folder of folders) watchers.push(watch(folder, wake));
-    watchers.push(watch(run.logs, (event) => (event === 'change' ? outputs.readSoon() : wake())));
+    for (const folder of [run.path, sockets]) add(folder, wake);
+    add(run.logs, (event) => (event === 'change' ? outputs.readSoon() : wake()));
+    if (sessionLog === null) return watchers;
+    for (const folder of [sessionLog.path, sessionLog.logs]) add(folder, wake);
+    const logs = namesIn(sessionLog.logs).map((name) => join(sessionLog.logs, name));
+    // Compaction deletes files too. In one turn the workers find out whether one is missing.
+    watchers.push(watchNames(logs, turn));
   } catch {
     // The folder has just been deleted, or the system allows no further watch.
     pace.markActive();
   }
-  return watchers.map((watcher) => watcher.on('error', wake).unref());
+  return watchers;
 }

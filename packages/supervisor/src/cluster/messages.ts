@@ -6,6 +6,7 @@ import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
 import type { NodeSlot } from '../processes/slot.ts';
 import type { ClusterContext } from './context.ts';
+import { onActivity, onServing } from './idle.ts';
 import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
 import { runQuery } from './queries.ts';
@@ -14,9 +15,6 @@ import { checkServing, joinWorker, stepMembership } from './view-change.ts';
 import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
 
 const processors = availableProcessors();
-
-/** After this time without a request, processes are polled less often. */
-const calmFromMs = 5_000;
 
 /** What the supervisor does with the messages of workers, balancers and commands. */
 export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
@@ -27,7 +25,7 @@ export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
   refused: ({ role, name, incarnation }) =>
     cluster.warn(`the ${role} of ${name}.${incarnation} was refused: it has other keys than this cluster`),
   message(peer, message) {
-    if (message.kind === 'active') cluster.environment.pace.markActive();
+    if (message.kind === 'active') onActivity(cluster, message);
     else if (message.kind === 'spawned' && message.pid !== null) cluster.port.killLate(message.pid);
     else if (peer.role === 'app') onWorkerMessage(cluster, peer, message);
     else if (peer.role === 'balancer') onBalancerMessage(cluster, peer, message);
@@ -183,7 +181,8 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       return;
     case 'stats':
       peer.seen = message.view;
-      slot.watch?.heard();
+      if (message.isServing) onServing(cluster);
+      slot.watch?.heard(message.isServing);
       renewTicketKey(cluster);
       return;
     case 'traffic': {
@@ -202,7 +201,6 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
         performance.now(),
       );
       if (overload !== null) cluster.emit(overload);
-      cluster.environment.watch.isCalm = cluster.figures.calmMs > calmFromMs;
       return;
     }
     case 'pins':

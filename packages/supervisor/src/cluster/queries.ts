@@ -19,6 +19,7 @@ import { killNode } from './failover.ts';
 import { drainNode, restartNodes, scaleNodes, setPaused, undrainNode } from './operations.ts';
 import { hasTarget, type NamedTarget, pinUsers, resolveTarget, weighNode } from './placement.ts';
 import { reloadCluster, withNewEnvironment } from './reload.ts';
+import { collectReports } from './reports.ts';
 import { describeCluster } from './status.ts';
 import { describeCut, stopCluster } from './stop.ts';
 import { cookiesIn, findId, placeSession, queryWhy, signingKeyOf, type WhyPinned, type WhyResult } from './why.ts';
@@ -165,6 +166,7 @@ export type QueryResult<Q extends Query> = Awaited<ReturnType<(typeof queries)[Q
 /** Runs a query that has come from another process. Rejects with a LimpetError. */
 export async function runQuery(cluster: ClusterContext, question: string, body: unknown): Promise<unknown> {
   if (!Object.hasOwn(queries, question)) throw badCommand(`it does not know "${question}"`);
+  await collectReports(cluster);
   return queries[question as Query](cluster, Object(body));
 }
 

@@ -1,5 +1,5 @@
 import type { NodeCounters, ProcessUsage } from '@limpet/core';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { ClusterMetrics, Peak } from './cluster-metrics.ts';
 
 const use: ProcessUsage = { cpuMs: 1_500, memoryBytes: 1e7, loopLagMs: 3 };
@@ -38,21 +38,6 @@ test('reports the resources of a process only while it runs', () => {
   expect(figures.process('b1')).toEqual({ cpuSeconds: 1.5, memoryBytes: 1e7, loopLagMs: 3 });
   figures.ended('b1');
   expect(figures.process('b1')).toBeNull();
-});
-
-test('measures the calm time from the last new or running request', () => {
-  vi.useFakeTimers({ toFake: ['performance'] });
-  const figures = open();
-  const calmAfter = (told: NodeCounters): number => {
-    vi.advanceTimersByTime(1_000);
-    figures.balancer('b1', 1, use, [told]);
-    return figures.calmMs;
-  };
-  expect(calmAfter(tally('n1', 3, 0))).toBe(0);
-  expect([calmAfter(tally('n1', 3, 0)), calmAfter(tally('n1', 3, 0))]).toEqual([1_000, 2_000]);
-  expect(calmAfter(tally('n1', 3, 0, { inFlight: 1 }))).toBe(0);
-  expect([calmAfter(tally('n1', 4, 0)), calmAfter(tally('n1', 4, 0))]).toEqual([0, 1_000]);
-  vi.useRealTimers();
 });
 
 test('shows a peak for at least 15 s and less than 30 s', () => {

@@ -44,7 +44,6 @@ export class ClusterMetrics {
   readonly #uses = new Map<string, ProcessUsage>();
   readonly #lags = new Map<string, Peak>();
   readonly #own: () => ProcessUsage;
-  #requestedAtMs = performance.now();
 
   constructor(pace?: Pace) {
     this.#own = watchUsage(pace);
@@ -52,19 +51,11 @@ export class ClusterMetrics {
 
   balancer(name: string, incarnation: number, use: ProcessUsage, nodes: readonly NodeCounters[]): void {
     this.#recordUsage(name, use);
-    const before = this.balancerRequests(name);
     this.#traffic.record(name, incarnation, nodes);
-    const isWaiting = nodes.some(({ inFlight }) => inFlight > 0);
-    if (isWaiting || this.balancerRequests(name) !== before) this.#requestedAtMs = performance.now();
   }
 
   get droppedWrites(): number {
     return this.#traffic.droppedWrites;
-  }
-
-  /** For how long no balancer has reported a request. */
-  get calmMs(): number {
-    return performance.now() - this.#requestedAtMs;
   }
 
   worker(name: string, incarnation: number, stats: WorkerStats): void {

@@ -54,6 +54,8 @@ export class Rates {
 
   read({ nodes, balancers, upstreams }: ProcessNames, nowMs = performance.now()): void {
     const figures = this.#figures;
+    // Each status of a cluster that has been idle brings new reports. A rate over a shorter time would mostly show chance.
+    if (nowMs - (this.#readings.at(-1)?.at ?? Number.NEGATIVE_INFINITY) < readEveryMs / 2) return;
     const now: RateSample = {
       at: nowMs,
       epochMs: Date.now(),

@@ -17,6 +17,8 @@ const startMs = 30_000;
 export class BalancerWatch {
   /** Why it was killed; null while it was not. */
   hung: string | null = null;
+  /** Its last report has said that it has had a request lately. */
+  isServing = false;
   readonly #environment: Pick<ProcessEnvironment, 'options' | 'pace'>;
   readonly #running: RunningChild;
   #timer: NodeJS.Timeout | undefined;
@@ -34,11 +36,12 @@ export class BalancerWatch {
     return this.#silentMs >= confirmMs;
   }
 
-  /** Call at each of its reports. */
-  heard(): void {
+  /** Call at each of its reports. In an idle cluster, only a balancer that `isServing` reports again before the next turn. */
+  heard(isServing = false): void {
     this.#silentMs = 0;
     this.#hasReported = true;
-    this.#checkAfter(checkMs + (this.#environment.pace.isIdle ? idleTurnMs : 0));
+    this.isServing = isServing;
+    this.#checkAfter(checkMs + (this.#environment.pace.isIdle && !isServing ? idleTurnMs : 0));
   }
 
   #checkAfter(ms: number): void {

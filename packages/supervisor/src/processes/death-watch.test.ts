@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { Pace } from '@limpet/transport';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { isAlive, isDead, parseProcStat, startTimeOf } from '../base/proc.ts';
 import {
@@ -114,10 +115,11 @@ describe.runIf(process.platform === 'linux')('death proof', () => {
     expect(provenMs).toBeLessThanOrEqual(performance.now() - at);
   });
 
-  test('proves a death while there is no traffic', async () => {
+  test('proves a death in an idle cluster', async () => {
     const { pid, child } = await run('setInterval(() => {}, 1e6)');
-    const watches = new DeathWatch();
-    watches.isCalm = true;
+    const pace = new Pace();
+    pace.setIdle(true);
+    const watches = new DeathWatch(pace);
     const death = new Promise((resolve) => {
       const watch = watches.watch(pid);
       watch.onDeath = resolve;

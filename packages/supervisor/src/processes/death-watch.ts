@@ -10,8 +10,6 @@ import { isDead, isGone, type ProcStat, parseProcStat } from '../base/proc.ts';
  * both come only when the kernel has freed the process's memory, which takes long for a large heap.
  */
 const pollMs = 50;
-/** The interval while there are no requests; one that hits a dead process triggers a poll at once. */
-const pollCalmMs = 100;
 /** The interval if some processes are not children: their exit status is visible only briefly. One poll costs about 8 µs. */
 const pollOthersMs = 5;
 /** The same above `manyProcesses`, so that watching stays below one per cent of a core. */
@@ -28,7 +26,6 @@ export class DeathWatch {
   readonly #watches = new Set<ProcessWatch>();
   #stopPolls: (() => void) | null = null;
   #everyMs = 0;
-  #isCalm = false;
   readonly #pace: Pace;
 
   /** While `pace` is idle, only a hint or an exit event shows a death soon. */
@@ -36,10 +33,9 @@ export class DeathWatch {
     this.#pace = pace;
   }
 
-  /** Set while there is no traffic, when slower detection does no harm. */
-  set isCalm(isCalm: boolean) {
-    this.#isCalm = isCalm;
-    this.#schedule();
+  /** Whether a process is watched that is not a child, and so has no exit event. */
+  get hasOthers(): boolean {
+    return [...this.#watches].some(({ isChild }) => !isChild);
   }
 
   /** Watches a child, which must not have been reaped yet. */
@@ -67,9 +63,8 @@ export class DeathWatch {
   }
 
   #schedule(): void {
-    const hasOthers = [...this.#watches].some(({ isChild }) => !isChild);
     const othersMs = this.#watches.size > manyProcesses ? pollManyMs : pollOthersMs;
-    const everyMs = this.#watches.size === 0 ? 0 : hasOthers ? othersMs : this.#isCalm ? pollCalmMs : pollMs;
+    const everyMs = this.#watches.size === 0 ? 0 : this.hasOthers ? othersMs : pollMs;
     if (everyMs === this.#everyMs) return;
     this.#everyMs = everyMs;
     this.#stopPolls?.();

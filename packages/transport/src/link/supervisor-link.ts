@@ -1,5 +1,7 @@
+import { performance } from 'node:perf_hooks';
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
 import { withUniformShape } from '@limpet/core';
+import { machineMs } from '../process/cluster-clock.ts';
 import { InputTimeout } from '../process/input-timeout.ts';
 import { every, processPace } from '../process/pace.ts';
 import { dial } from './dial.ts';
@@ -11,9 +13,11 @@ export const welcomeMs = 10_000;
 
 /** Activity is reported at most this often. */
 const activityMs = 250;
+/** A process whose event loop is busy for this share of a second is active: the turns add little to that, and they measure its delays. */
+const [busyShare, busyWindowMs] = [1 / 3, 1_000];
 
 /** A message of a supervisor that has proven itself. */
-export type SupervisorMessage = Exclude<FromSupervisor, { readonly kind: 'challenge' | 'idle' }>;
+export type SupervisorMessage = Exclude<FromSupervisor, { readonly kind: 'challenge' | 'idle' | 'ping' }>;
 
 export interface SupervisorLinkOptions {
   readonly role: Exclude<ControlRole, 'command'>;
@@ -41,7 +45,8 @@ export class SupervisorLink {
   #welcome: WelcomeKeys | null = null;
   #orphanTimer: InputTimeout | null;
   #isClosed = false;
-  readonly #stopReports: () => void;
+  readonly #stopReports: readonly (() => void)[];
+  #loopUse = performance.eventLoopUtilization();
 
   constructor(options: SupervisorLinkOptions) {
     const { role, name, incarnation } = options;
@@ -50,7 +55,16 @@ export class SupervisorLink {
     const handlers: LinkHandlers<FromSupervisor> = {
       open: () => {
         const nonce = this.#prover.begin();
-        this.send({ kind: 'hello', role, name, incarnation, pid: process.pid, seen: options.seen(), nonce });
+        this.send({
+          kind: 'hello',
+          role,
+          name,
+          incarnation,
+          pid: process.pid,
+          seen: options.seen(),
+          nonce,
+          takesPings: true,
+        });
       },
       message: (message) => this.#onMessage(message),
       close: () => {
@@ -63,7 +77,13 @@ export class SupervisorLink {
     // The link must not keep a finished app alive. Until the welcome, the timer keeps the process running.
     this.#link = dial(socketPath(options.sockets, 'control'), handlers, { unref: role === 'app' });
     this.#orphanTimer = new InputTimeout(options.onOrphaned, welcomeMs);
-    this.#stopReports = every(activityMs, () => processPace.consumeActivity() && this.send({ kind: 'active' }));
+    const reportActivity = (): void => void (processPace.consumeActivity() && this.send({ kind: 'active' }));
+    this.#stopReports = [
+      every(busyWindowMs, () => this.#wakeIfBusy()),
+      every(activityMs, reportActivity),
+      processPace.onChange(reportActivity),
+    ];
+    processPace.onTurnDue = () => this.send({ kind: 'active', wantsTurn: true });
   }
 
   get connected(): boolean {
@@ -82,7 +102,7 @@ export class SupervisorLink {
 
   close(): void {
     this.#isClosed = true;
-    this.#stopReports();
+    for (const stop of this.#stopReports) stop();
     this.#cancelOrphanTimer();
     this.#link.close();
   }
@@ -99,6 +119,13 @@ export class SupervisorLink {
       processPace.setIdle(message.isIdle);
       return;
     }
+    if (message.kind === 'ping') {
+      processPace.recordLag(machineMs() - message.sentAtMs);
+      if (message.wantsTurn) processPace.takeTurn();
+      else this.#wakeIfBusy();
+      this.send({ kind: 'pong', sequence: message.sequence });
+      return;
+    }
     processPace.markActive();
     if (message.kind === 'welcome') {
       this.#welcome = message;
@@ -107,6 +134,14 @@ export class SupervisorLink {
     this.#options.onMessage(
       message.kind === 'views' ? { ...message, views: message.views.map(withUniformShape) } : message,
     );
+  }
+
+  #wakeIfBusy(): void {
+    const now = performance.eventLoopUtilization();
+    const { idle, active, utilization } = performance.eventLoopUtilization(now, this.#loopUse);
+    if (idle + active < busyWindowMs / 2) return;
+    this.#loopUse = now;
+    if (utilization >= busyShare) processPace.markActive();
   }
 
   #cancelOrphanTimer(): void {

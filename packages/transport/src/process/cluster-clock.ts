@@ -1,5 +1,5 @@
 /** The monotonic clock, whose origin (usually the boot) is the same for all processes of the machine. */
-const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
+export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 /** The origin of the monotonic clock in Unix milliseconds, according to the current wall clock. */
 export const clockZeroNow = (): number => Date.now() - machineMs();

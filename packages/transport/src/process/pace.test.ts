@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { every, idleTurnMs, Pace } from './pace.ts';
+import { activeFromWork, every, idleTurnMs, idleTurnMsMin, Pace } from './pace.ts';
 
 const ends: (() => void)[] = [];
 afterEach(() => {
@@ -105,6 +105,37 @@ describe('an idle pace', () => {
     expect([pace.isIdle, runs]).toEqual([false, []]);
     vi.advanceTimersByTime(50);
     expect(new Set(runs)).toEqual(new Set([5, 100, 1_000]));
+  });
+
+  test('takes no turn for a little work, and one for enough, but not right after the last', () => {
+    const [pace, runs] = startIdle();
+    runs.length = 0;
+    pace.addWork(0.5);
+    vi.advanceTimersByTime(idleTurnMsMin);
+    expect(runs).toEqual([]);
+    pace.addWork(0.5);
+    vi.advanceTimersByTime(1);
+    expect(runs.splice(0)).toEqual([5, 100, 1_000]);
+    pace.addWork(activeFromWork - 1);
+    vi.advanceTimersByTime(idleTurnMsMin - 2);
+    expect(runs).toEqual([]);
+    vi.advanceTimersByTime(2);
+    expect([runs, pace.isIdle]).toEqual([[5, 100, 1_000], true]);
+  });
+
+  test('wakes when much work gathers between two turns, and is active only while that lasts', () => {
+    const [pace] = startIdle();
+    pace.addWork(activeFromWork);
+    expect([pace.isIdle, pace.consumeActivity()]).toEqual([false, true]);
+    const isActiveAt = (perSecond: number): boolean => {
+      vi.advanceTimersByTime(idleTurnMsMin);
+      for (let ms = 0; ms < 3_000; ms += 10) {
+        pace.addWork(perSecond / 100);
+        vi.advanceTimersByTime(10);
+      }
+      return pace.consumeActivity();
+    };
+    expect([isActiveAt(1.2 * activeFromWork), isActiveAt(0.8 * activeFromWork)]).toEqual([true, false]);
   });
 
   test('does not begin while there is activity that has not been reported', () => {

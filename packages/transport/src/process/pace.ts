@@ -2,6 +2,10 @@
 const turnMs = 50;
 /** The same in an idle cluster. These turns expire sessions and report memory; nothing that a user waits for depends on them. */
 export const idleTurnMs = 10_000;
+/** Work brings the next turn of an idle cluster forward, but not closer to the last one than this. */
+export const idleTurnMsMin = 1_000;
+/** A process that has work for so many turns within `idleTurnMsMin` is active. */
+export const activeFromWork = 20;
 /** The weight of the last turn in the mean delay. */
 const lastTurnWeight = 1 / 4;
 
@@ -13,8 +17,8 @@ interface PeriodicTask {
 }
 
 /**
- * The periodic tasks of a process. While the cluster is idle they all run together every `idleTurnMs`, until `markActive` is called. No
- * timer keeps the process alive.
+ * The periodic tasks of a process. While the cluster is idle they all run together, in a turn that comes after `idleTurnMs` or when enough
+ * work has gathered. A cluster that only serves a moderate number of requests is idle. No timer keeps the process alive.
  */
 export class Pace {
   readonly #tasks = new Set<PeriodicTask>();
@@ -27,6 +31,22 @@ export class Pace {
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lagMs = 0;
   #waitMs = 0;
+  /** The work since the last idle turn or, while the process is active, in the current `idleTurnMsMin`. */
+  #work = 0;
+  #wokeAtMs = Number.NEGATIVE_INFINITY;
+  readonly #idleMs: number;
+  #soonTimer: NodeJS.Timeout | undefined;
+  /** Called once when there is work for a turn. The turns of all processes come together, so a worker or balancer asks its supervisor. */
+  onTurnDue = (): void => this.takeTurnSoon();
+
+  constructor(idleMs = idleTurnMs) {
+    this.#idleMs = idleMs;
+  }
+
+  /** For how long the process has not been idle. */
+  get awakeMs(): number {
+    return this.#isIdle ? 0 : performance.now() - this.#wokeAtMs;
+  }
 
   get isIdle(): boolean {
     return this.#isIdle;
@@ -49,7 +69,28 @@ export class Pace {
     };
   }
 
-  /** Says that there is work for which the tasks must run at their usual intervals. It is cheap enough for each request. */
+  /** Counts work that the tasks have to follow up, such as a request. The unit is what one turn is worth running for. */
+  addWork(turns: number): void {
+    const before = this.#work;
+    this.#work += turns;
+    if (this.#work >= activeFromWork) this.markActive();
+    else if (this.#isIdle && before < 1 && this.#work >= 1) this.onTurnDue();
+  }
+
+  /** Runs all tasks now. In an idle cluster the time until the next turn begins again. */
+  takeTurn(): void {
+    if (this.#isIdle) this.#startTurns();
+    this.#runTurn(true);
+  }
+
+  /** In an idle cluster, takes a turn as soon as `idleTurnMsMin` has passed since the last one. */
+  takeTurnSoon(): void {
+    if (!this.#isIdle || this.#tasks.size === 0) return;
+    const leftMs = this.#dueAtMs - this.#idleMs + idleTurnMsMin - performance.now();
+    this.#soonTimer ??= setTimeout(() => this.takeTurn(), Math.max(0, leftMs)).unref();
+  }
+
+  /** Says that there is work for which the tasks must run at their usual intervals. */
   markActive(): void {
     this.#wasActive = true;
     if (this.#isIdle) this.setIdle(false);
@@ -68,15 +109,22 @@ export class Pace {
     this.#isIdle = isIdle;
     // After an idle time all tasks are due in the first turn. It does not come at once, so that the first request need not wait for it.
     this.#turn = 0;
+    this.#wokeAtMs = performance.now();
     this.#startTurns();
     for (const task of this.#tasks) this.#startOwnTimer(task);
     for (const listener of this.#listeners) listener(isIdle);
-    if (isIdle) this.#runTurn();
+    if (this.#isIdle) this.#runTurn(true);
   }
 
-  /** Calls the listener when the process becomes idle, and when it wakes. */
-  onChange(listener: (isIdle: boolean) => void): void {
+  /** Calls the listener when the process becomes idle, and when it wakes, until the returned function is called. */
+  onChange(listener: (isIdle: boolean) => void): () => void {
     this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Records a delay of the event loop that something other than a turn has shown. */
+  recordLag(lagMs: number): void {
+    this.#lagMs = Math.max(this.#lagMs, lagMs);
   }
 
   /**
@@ -96,25 +144,28 @@ export class Pace {
 
   #startTurns(): void {
     clearInterval(this.#timer);
+    clearTimeout(this.#soonTimer);
+    this.#soonTimer = undefined;
     this.#dueAtMs = Number.POSITIVE_INFINITY;
     if (this.#tasks.size === 0) return;
-    const ms = this.#isIdle ? idleTurnMs : turnMs;
+    const ms = this.#isIdle ? this.#idleMs : turnMs;
     this.#dueAtMs = performance.now() + ms;
     this.#timer = setInterval(() => {
       const nowMs = performance.now();
       // The kernel lets a long timer be late by a share of its length, which is no delay of the event loop.
       const lateMs = this.#isIdle ? 0 : Math.max(0, nowMs - this.#dueAtMs);
-      this.#lagMs = Math.max(this.#lagMs, lateMs);
+      this.recordLag(lateMs);
       this.#waitMs += lastTurnWeight * (lateMs - this.#waitMs);
       this.#dueAtMs = nowMs + ms;
-      this.#runTurn();
+      this.#runTurn(this.#isIdle);
     }, ms).unref();
   }
 
-  #runTurn(): void {
-    const [turn, isIdle] = [this.#turn++, this.#isIdle];
+  #runTurn(isWhole: boolean): void {
+    const turn = isWhole ? 0 : this.#turn++;
+    if (turn % (idleTurnMsMin / turnMs) === 0) this.#work = 0;
     for (const { ms, act } of this.#tasks) {
-      if (!isIdle && (ms < turnMs || turn % Math.round(ms / turnMs) !== 0)) continue;
+      if (!isWhole && (ms < turnMs || turn % Math.round(ms / turnMs) !== 0)) continue;
       try {
         act();
       } catch (error) {
@@ -127,8 +178,11 @@ export class Pace {
   }
 }
 
-/** The pace of a worker or a balancer. A supervisor has its own, because a program may run several clusters. */
-export const processPace = new Pace();
+/**
+ * The pace of a worker or a balancer. A supervisor has its own, because a program may run several clusters. The supervisor asks
+ * for the idle turns of the others, so their own timers are only a fallback.
+ */
+export const processPace = new Pace(1.05 * idleTurnMs);
 
 /** `Pace.every` of `processPace`. */
 export const every = (ms: number, act: () => void): (() => void) => processPace.every(ms, act);

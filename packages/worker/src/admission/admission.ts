@@ -26,7 +26,6 @@ import {
 } from '@limpet/core';
 import type { Engine, Participant, SessionHandle, Verdict, WorkerRequestContext } from '@limpet/session';
 import { safe } from '@limpet/session';
-import { processPace } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { InternalHead } from '../http/internal-head.ts';
 
@@ -98,7 +97,6 @@ export class RunningRequests {
 
   /** Two attempts of one request may overlap, because a handler keeps running when the balancer abandons its connection. */
   begin<Run extends RunningRequest>(run: Run): Run {
-    processPace.markActive();
     this.onProgress();
     this.#runs.enter(run);
     this.#size++;

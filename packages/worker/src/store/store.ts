@@ -63,6 +63,8 @@ export interface StoreOptions {
 
 /** Bytes read of each log at a time, before the app runs. */
 const startBytes = 16 * 1024 * 1024;
+/** An idle cluster takes a turn when a log has grown by so many bytes, so that a failover finds little of it unread. */
+const bytesPerTurn = 16 * 1024;
 /** How long a worker that ends waits for room to restore deleted files, in milliseconds, and its pause between two attempts. */
 const [restoreMs, restoreAgainMs] = [3_000, 50];
 
@@ -75,12 +77,25 @@ export function openLogStore(
   assertWritable(folder);
   const { node, incarnation } = run;
   const { deadlineMs, idleMs, absoluteMs, keyLifeMs, sessionSyncMs: syncMs } = welcome;
+  let syncTimer: NodeJS.Timeout | null = null;
+  /** The turns of an idle cluster come too seldom for `--session-sync`. */
+  const syncSoon = (): void => {
+    if (syncMs === 0 || !processPace.isIdle || syncTimer !== null) return;
+    syncTimer = setTimeout(() => {
+      syncTimer = null;
+      void syncUnlessBusy();
+    }, syncMs).unref();
+  };
   const log = new SessionLog({
     folder,
     name: formatAddress({ id: node, incarnation }),
     isSynced: syncMs > 0,
     bytesMax,
     sparePath: join(dirname(folder), 'spare'),
+    onAppend(bytes) {
+      processPace.addWork(bytes / bytesPerTurn);
+      syncSoon();
+    },
   });
   // The notes in them are older than this worker, and not meant for it.
   while (!log.readOthers(startBytes).isAtEnd && log.readFailure === null);
@@ -96,6 +111,7 @@ export function openLogStore(
     absoluteMs,
     keyLifeMs,
     now: clusterClock(welcome.clockZeroMs),
+    pace: processPace,
     limits: welcome.sessionLimits,
     done: (view) => done(view, engine.took),
     waitMs: () => processPace.waitMs,
@@ -104,19 +120,17 @@ export function openLogStore(
   views.subscribe((fresh) => {
     for (const view of fresh) engine.enter(view);
   });
-  // The next batch of last uses would come too late.
-  processPace.onChange((isIdle) => isIdle && engine.flush());
   // A failure is reported with the statistics of the log.
   const sync = (): Promise<void> => log.sync().catch(() => {});
   let isSyncing = false;
-  if (syncMs > 0) {
-    every(syncMs, async () => {
-      if (isSyncing) return;
-      isSyncing = true;
-      await sync();
-      isSyncing = false;
-    });
+  async function syncUnlessBusy(): Promise<void> {
+    if (isSyncing) return syncSoon();
+    isSyncing = true;
+    await sync();
+    isSyncing = false;
   }
+  // These cover the records of a worker that has died, too.
+  if (syncMs > 0) every(syncMs, syncUnlessBusy);
   async function flush() {
     engine.flush();
     // Deleted files end with their last holder. Their room is free once the other workers have switched to the restored ones.

@@ -99,6 +99,7 @@ export class AdminPort {
     const backend: AdminBackend = {
       timeline: this.timeline,
       rates: new Rates(new ClusterMetrics()),
+      refresh: async () => {},
       status: () => this.status,
       snapshot: () => {
         this.snapshots += 1;

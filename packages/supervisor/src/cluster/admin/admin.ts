@@ -85,6 +85,7 @@ export class Admin {
     const isTrusted = this.#isTrusted(req);
     // Probes and scrapes come all day, and must not keep an idle cluster awake.
     if (path.startsWith('/api/')) this.#pace.markActive();
+    if (path.startsWith('/api/') || path === '/metrics') await this.#backend.refresh();
     if (path === eventsPath) {
       allow(req, res, ['GET']);
       return this.#events.open(res, afterOf(headers['last-event-id'], query.get('after')), isTrusted ? 'text' : 'open');

@@ -22,6 +22,8 @@ export interface AdminRequest {
 export interface AdminBackend {
   readonly timeline: TimelineRecorder;
   readonly rates: Pick<Rates, 'history'>;
+  /** Resolves when the figures of an idle cluster are current. */
+  refresh(): Promise<void>;
   status(audience: Audience): Status;
   snapshot(audience: Audience): Snapshot;
   metricsText(): string;

@@ -1,0 +1,56 @@
+/** How the supervisor learns what the processes of an idle cluster do. They report nothing by themselves, so it asks them. */
+
+import { beatMs, type NodeId } from '@limpet/core';
+import { machineMs } from '@limpet/transport';
+import type { ControlPeer } from '../base/control-server.ts';
+import type { ClusterContext } from './context.ts';
+
+/** The cluster wakes if a process has not replied in this time. The usual rules for hangs then apply. */
+const replyMs = 250;
+/** After a cluster has been awake for this long, its processes have sent their usual reports. */
+const reportedAfterMs = 500;
+
+/** Makes all workers and balancers run their periodic tasks now, and resolves when their reports are here or overdue. */
+export async function collectReports(cluster: ClusterContext): Promise<void> {
+  const { control } = cluster;
+  if (hasRegularReports(cluster)) return;
+  // A process of an earlier release wakes the cluster for each request, so its last report is current.
+  const peers = [...control.of('app'), ...control.of('balancer')].filter(({ takesPings }) => takesPings);
+  await Promise.all(peers.map((peer) => ping(cluster, peer, true)));
+  if (!hasRegularReports(cluster)) readRates(cluster);
+}
+
+/** Whether the processes report at their usual intervals, and have done so since the cluster woke. */
+export const hasRegularReports = ({ environment }: ClusterContext): boolean =>
+  environment.pace.awakeMs >= reportedAfterMs;
+
+/** A request waits for each of these nodes. An idle cluster has no heartbeats, so this is what shows a hang. */
+export function checkAwaited(cluster: ClusterContext, nodes: readonly NodeId[]): void {
+  const { pace } = cluster.environment;
+  for (const node of nodes) {
+    // The exit event of a large process comes late.
+    cluster.workers.findSlot(node)?.worker?.running.check();
+    const [peer] = cluster.control.of('app', node);
+    if (!peer?.takesPings) pace.markActive();
+    else if (pace.isIdle) void ping(cluster, peer, false);
+  }
+}
+
+async function ping(cluster: ClusterContext, peer: ControlPeer, wantsTurn: boolean): Promise<void> {
+  const { pace } = cluster.environment;
+  const reply = await cluster.control.ask(peer, { kind: 'ping', wantsTurn, sentAtMs: machineMs() }, replyMs);
+  if (reply !== null || !pace.isIdle) return;
+  pace.markActive();
+  // As with a missing heartbeat, the silence has begun some time in the interval before.
+  const silence = { node: peer.name as NodeId, incarnation: peer.incarnation, forMs: replyMs + beatMs / 2 };
+  cluster.health.step({ kind: 'unanswered', ...silence });
+}
+
+/** Sampled even without a viewer, so that a newly opened dashboard shows the last minutes. */
+export function readRates({ rates, workers, balancers, upstreams }: ClusterContext): void {
+  rates.read({
+    nodes: workers.slots.map(({ id }) => id),
+    balancers: balancers.slots.map(({ name }) => name),
+    upstreams: upstreams.all,
+  });
+}
