@@ -1,5 +1,6 @@
 // Compares stacks that run the same Express app in two processes, by the processor time of a request and by the workers' memory.
 // BEFORE=<a built clone> adds that version of Limpet. USERS, ROUNDS and REQUESTS change the load.
+// RATE=<requests a second> measures only that rate and the unchanged app, all sides at once. With many USERS, each of them clicks rarely.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,6 +12,8 @@ const users = Number(process.env.USERS ?? 1_000);
 const rounds = Number(process.env.ROUNDS ?? 5);
 const requests = Number(process.env.REQUESTS ?? 6_000);
 const [connections, rate, rateMs] = [32, 500, 3_000];
+/** With RATE: the length of a round, and the rounds after the sign-ins that are not counted. */
+const [steadyRoundMs, settleRounds] = [10_000, 3];
 /** Work that follows a response counts too, such as the other workers' reading of the log. */
 const afterRoundMs = 150;
 
@@ -24,6 +27,29 @@ const allLoads = {
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
+/** Resolves with the costs of one request of the round. */
+async function measureRound(setup, runRound) {
+  const spent = () => [setup.workers, setup.front, setup.others].map((pids) => sum(pids.map(cpuOf)));
+  const before = spent();
+  const count = await runRound(setup.load);
+  await sleep(afterRoundMs);
+  const [workers, front, others] = spent().map((us, at) => (us - before[at]) / count);
+  return { workers, front, others, all: workers + front + others, mb: sum(setup.workers.map(residentMb)) };
+}
+
+/** The load is light, so the setups run at the same time, and without pauses in which work could hide. */
+async function measureAtRate(setups, perSecond) {
+  await Promise.all(setups.map(({ load }) => load.run(users, connections)));
+  console.log(`\n${users} users have signed in`);
+  const runRound = (load) => load.runAt(perSecond, steadyRoundMs, 10);
+  const results = setups.map(async (setup) => {
+    const all = [];
+    for (let round = 0; round < settleRounds + rounds; round += 1) all.push(await measureRound(setup, runRound));
+    return [setup.name, all.slice(settleRounds)];
+  });
+  print(`${perSecond} requests a second, one write in ten`, new Map(await Promise.all(results)));
+}
+
 /** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */
 async function measure(setups, loads) {
   for (let round = 0; round < 10; round += 1)
@@ -32,13 +58,7 @@ async function measure(setups, loads) {
     const results = new Map(setups.map((setup) => [setup.name, []]));
     for (let round = 0; round < rounds; round += 1) {
       for (const setup of [...setups.slice(round % setups.length), ...setups.slice(0, round % setups.length)]) {
-        const spent = () => [setup.workers, setup.front, setup.others].map((pids) => sum(pids.map(cpuOf)));
-        const before = spent();
-        const count = await runRound(setup.load);
-        await sleep(afterRoundMs);
-        const [workers, front, others] = spent().map((us, at) => (us - before[at]) / count);
-        const mb = sum(setup.workers.map(residentMb));
-        results.get(setup.name).push({ workers, front, others, all: workers + front + others, mb });
+        results.get(setup.name).push(await measureRound(setup, runRound));
       }
     }
     print(name, results);
@@ -63,14 +83,14 @@ function print(load, results) {
 }
 
 /** `starts`: the function that starts each setup, by its name. */
-async function compare(starts, loads) {
+async function compare(starts, loads, measureAll = measure) {
   const setups = [];
   try {
     for (const [name, start] of Object.entries(starts)) {
       const setup = { name, hasSessions: !name.includes('no sessions'), ...(await start()) };
       setups.push({ ...setup, load: createLoad(setup, users) });
     }
-    await measure(setups, loads);
+    await measureAll(setups, loads);
   } finally {
     for (const { load, stop } of setups) {
       load.close();
@@ -88,16 +108,20 @@ const limpetRows = (name, env, flags = []) => ({
 });
 
 /** An app that does nothing but use its session. */
-export const benchStack = () =>
-  compare(
+export function benchStack() {
+  const unchanged = limpetRows('unchanged app', { SESSIONS: 'memory' });
+  if (process.env.RATE)
+    return compare({ ...unchanged, [peerName]: startPeer }, Number(process.env.RATE), measureAtRate);
+  return compare(
     {
-      ...limpetRows('unchanged app', { SESSIONS: 'memory' }),
+      ...unchanged,
       'Limpet, session()': () => startLimpet({ SESSIONS: 'limpet' }),
       [peerName]: startPeer,
       'node:cluster, connect-redis, Redis': startNodeCluster,
     },
     allLoads,
   );
+}
 
 /** An app with an ordinary page: an SQLite query and a template. It needs Node 22.13 or later. */
 export const benchPage = () =>
