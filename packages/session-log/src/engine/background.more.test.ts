@@ -280,6 +280,21 @@ describe('the workers of a quiet site', () => {
     expect(await ending).toBe(0);
   });
 
+  test('rewrite a session for the requests that it remembers only if they are many, or the log is half full', () => {
+    const [worker] = startWorkers(nodeFiles, 4 * 1024 ** 2);
+    const [few, many] = [3, 10].map((requests) => {
+      const { id } = worker.request(null, 10);
+      for (let left = requests - 1; left > 0; left -= 1) worker.request(id, 10);
+      return id;
+    });
+    const areRewritten = () => [few, many].map((id) => worker.log.find(id as SessionId)?.askedUntil === 0);
+    pass([worker], 120_000);
+    expect(areRewritten()).toEqual([false, true]);
+    for (let left = 110; left > 0; left -= 1) worker.request(null, 20_000);
+    pass([worker], 1_000);
+    expect(areRewritten()).toEqual([true, true]);
+  });
+
   test('cache as many sessions a second without turns as with them', () => {
     const [worker] = startWorkers();
     const sessions = Array.from({ length: 500 }, () => {

@@ -12,7 +12,7 @@ import {
   type SessionId,
   type View,
 } from '@limpet/core';
-import { hasSurplus, type IndexEntry } from '../files/index-rows.ts';
+import { type IndexEntry, surplusOf } from '../files/index-rows.ts';
 import type { SessionLog } from '../files/session-log.ts';
 import { decideExpiry, type Expiry, keptUntil } from '../rules/expiry.ts';
 import { lookupsPerTurn, lookupsPerTurnMin, sweepTurnMs } from './background-limits.ts';
@@ -57,7 +57,9 @@ const [lookupsPerWrite, bytesPerLookup] = [5, 256];
 const restMs = 200;
 /** An entry that waits for another worker is looked at again after this time, in milliseconds. */
 const recheckMs = 10_000;
-/** All tombstones are looked at when the log becomes crowded, but not more often than this: it may stay at that limit. */
+/** From this share of the limit on, a session is rewritten even for a small surplus. Below it, that would double the writes of most sites. */
+const savingShare = 0.5;
+/** What could free room is looked at when the log passes such a limit, but not more often than this: it may stay at the limit. */
 const hurryEveryMs = 30_000;
 /** The longest delay of a takeover after a view change. A crashed node is usually back by then, and takes over its sessions itself. */
 const takeOverAfterMsMax = 1_000;
@@ -83,7 +85,8 @@ export class Housekeeping {
   #table = 0;
   readonly #keys: Uint8Array[] = [];
   #restUntilMs = 0;
-  #wasCrowded = false;
+  /** How many of the reasons to free room held at the last turn. */
+  #pressure = 0;
   #hurriedAtMs = Number.NEGATIVE_INFINITY;
   #view: View | null = null;
   #yieldUntilMs = 0;
@@ -126,7 +129,7 @@ export class Housekeeping {
   /** True when more entries may be due. */
   #checkDue(view: View): boolean {
     const { log, now } = this.#options;
-    this.#hurryIfCrowded();
+    this.#hurryIfFuller();
     const untilMs = now() + sweepTurnMs;
     const keys = log.agenda.findDue(now(), lookupsPerTurn);
     const counts = { view, takesOver: !this.isSweeping, primary: 0, toTakeOver: 0, departed: 0 };
@@ -138,15 +141,26 @@ export class Housekeeping {
     return keys.length === lookupsPerTurn;
   }
 
-  /** A crowded log keeps tombstones for a shorter time than they were scheduled for. */
-  #hurryIfCrowded(): void {
+  /** A fuller log frees room that it had no need of when the entries were scheduled. */
+  #hurryIfFuller(): void {
     const { log, now } = this.#options;
-    if (!log.isCrowded) this.#wasCrowded = false;
-    else if (!this.#wasCrowded && now() - this.#hurriedAtMs >= hurryEveryMs) {
-      this.#wasCrowded = true;
+    const pressure = Number(this.#isSaving) + Number(log.isCrowded);
+    if (pressure > this.#pressure) {
+      if (now() - this.#hurriedAtMs < hurryEveryMs) return;
       this.#hurriedAtMs = now();
-      log.hurryTombstones();
+      log.hurryFreeable();
     }
+    this.#pressure = pressure;
+  }
+
+  get #isSaving(): boolean {
+    const { liveBytes, limitBytes } = this.#options.log.room.usage;
+    return liveBytes > savingShare * limitBytes;
+  }
+
+  #isWorthRewriting(entry: IndexEntry): boolean {
+    const surplus = surplusOf(entry);
+    return surplus === 2 || (surplus === 1 && this.#isSaving);
   }
 
   #sweep(round: SweepCounts): boolean {
@@ -248,7 +262,7 @@ export class Housekeeping {
     const { log, sessions } = this.#options;
     const expiry = this.#ownExpiryOf(found);
     const isToTakeOver = round.takesOver && !log.isOwn(found) && this.#hasRoomFor(found);
-    const isToRest = expiry === 'keep' && log.isOwn(found) && this.#isAtRest(found) && hasSurplus(found);
+    const isToRest = expiry === 'keep' && log.isOwn(found) && this.#isAtRest(found) && this.#isWorthRewriting(found);
     const isDue = expiry !== 'keep' || isToTakeOver || isToRest;
     if (isToRest) log.maintenance.rewrite(key, sessions.rewriteSource, 'change');
     else if (isDue) sessions.maintain(key, expiry, 'background');
@@ -267,7 +281,7 @@ export class Housekeeping {
     let dueAt = keptUntil(entry, this.#options);
     // While there are rounds, they take it over.
     if (!log.isOwn(entry)) dueAt = this.isSweeping ? dueAt : nowMs;
-    else if (hasSurplus(entry)) dueAt = Math.min(dueAt, restsAt);
+    else if (this.#isWorthRewriting(entry)) dueAt = Math.min(dueAt, restsAt);
     if (entry.isDeleted && log.isCrowded) dueAt = Math.min(dueAt, restsAt >= nowMs ? restsAt : nowMs + recheckMs);
     return Math.max(dueAt, nowMs);
   }

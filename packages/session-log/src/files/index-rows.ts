@@ -48,12 +48,19 @@ export type Standing = 'buddy' | 'expired' | 'other';
 
 const standingBits: Readonly<Record<Standing, number>> = { buddy: checkBits, expired: 0, other: checkedBit };
 
-/** Whether the session has responses or requests that a rewrite would drop once nobody can ask for them. */
-export const hasSurplus = ({
+/** A few entries of the request log, such as one click leaves. */
+const smallSurplusBytes = 256;
+
+/** How much a rewrite would free once nobody can ask for the session's requests and responses: 0 is nothing, 1 a little, and 2 more. */
+export function surplusOf({
   askedUntil,
   size,
   bytes,
-}: Pick<SessionSummary, 'askedUntil' | 'size' | 'bytes'>): boolean => askedUntil > 0 && size > bytes + restingBytesMax;
+}: Pick<SessionSummary, 'askedUntil' | 'size' | 'bytes'>): 0 | 1 | 2 {
+  const surplusBytes = askedUntil === 0 ? 0 : size - bytes - restingBytesMax;
+  if (surplusBytes <= 0) return 0;
+  return surplusBytes <= smallSurplusBytes ? 1 : 2;
+}
 
 const wordOf = (row: number): number => (row & (pageRows - 1)) * rowWords;
 
@@ -196,7 +203,17 @@ export class IndexRows {
     const isChecked = ((words[word + logAt] ?? 0) & checkedBit) !== 0;
     const isWhole = summary.chain === length;
     if (!isChecked || isWhole || summary.isDeleted || summary.lifeSeconds !== words[word + lifeAt]) return true;
-    return hasSurplus(summary) && !hasSurplus(this.read(row));
+    const surplus = surplusOf(summary);
+    return surplus > 0 && surplus > this.#surplusOf(row);
+  }
+
+  #surplusOf(row: number): number {
+    const [{ words }, word] = [this.#pageOf(row), wordOf(row)];
+    return surplusOf({
+      askedUntil: words[word + askedAt] ?? 0,
+      size: words[word + sizeAt] ?? 0,
+      bytes: words[word + bytesAt] ?? 0,
+    });
   }
 
   /** `due` is in Unix seconds. */
@@ -228,11 +245,11 @@ export class IndexRows {
     }
   }
 
-  /** Makes the tombstones in this log due. */
-  hurryTombstones(log: number): void {
+  /** Makes the tombstones in this log due, and its sessions with a surplus. */
+  hurryFreeable(log: number): void {
     for (let row = 1; row <= this.count; row += 1) {
       const word = this.#pageOf(row).words[wordOf(row) + logAt] ?? 0;
-      if ((word & (logMask | deletedBit)) === (log | deletedBit)) this.#setDue(row, 0);
+      if ((word & logMask) === log && ((word & deletedBit) !== 0 || this.#surplusOf(row) > 0)) this.#setDue(row, 0);
     }
   }
 

@@ -93,9 +93,9 @@ export class SessionIndex {
     return keys;
   }
 
-  /** Makes the tombstones in this log due. */
-  hurryTombstones(log: number): void {
-    this.#rows.hurryTombstones(log);
+  /** Makes the tombstones in this log due, and its sessions with a surplus. */
+  hurryFreeable(log: number): void {
+    this.#rows.hurryFreeable(log);
   }
 
   delete(id: Uint8Array, at = 0): boolean {

@@ -285,9 +285,9 @@ export class SessionLog {
     });
   }
 
-  /** Makes the tombstones in this process's log due. */
-  hurryTombstones(): void {
-    this.#index.hurryTombstones(this.#logs.own.number);
+  /** As `SessionIndex.hurryFreeable`, in this process's log. */
+  hurryFreeable(): void {
+    this.#index.hurryFreeable(this.#logs.own.number);
   }
 
   /** As `SessionIndex.findEvictable`, in this process's log. */
