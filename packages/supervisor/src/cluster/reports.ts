@@ -42,7 +42,7 @@ async function ping(cluster: ClusterContext, peer: ControlPeer, wantsTurn: boole
   if (reply !== null || !pace.isIdle) return;
   pace.markActive();
   // As with a missing heartbeat, the silence has begun some time in the interval before.
-  const silence = { node: peer.name as NodeId, incarnation: peer.incarnation, forMs: replyMs + beatMs / 2 };
+  const silence = { node: peer.name as NodeId, incarnation: peer.incarnation, forMs: replyMs + beatMs };
   cluster.health.step({ kind: 'unanswered', ...silence });
 }
 
