@@ -118,8 +118,11 @@ export class Balancer {
   constructor(options: BalancerOptions) {
     this.#options = options;
     const budget = this.#planBudget(options);
-    this.#upstreams = new NodeConnectionTable(options.sockets, budget, () =>
-      planNodeConnections(this.#cluster.settings?.balancers ?? 1, readOpenFilesMax()),
+    this.#upstreams = new NodeConnectionTable(
+      options.sockets,
+      budget,
+      () => planNodeConnections(this.#cluster.settings?.balancers ?? 1, readOpenFilesMax()),
+      () => this.#listener?.connections ?? 0,
     );
     this.#cluster = new ClusterState(
       (view) => {

@@ -58,7 +58,6 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   }
 
   override head(head: ResponseHead): void {
-    this.#node.queue.countResponse();
     this.#node.queue.leave(this.#ticket);
     super.head(head);
   }

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OverloadDetector } from './overload-detector.ts';
 
@@ -17,20 +18,19 @@ function judge({ arrivals, timeoutMs = Number.POSITIVE_INFINITY, isBlocked }: Lo
   let [served, isTold] = [0, false];
   for (let nowMs = 0; nowMs < 40_000; nowMs += 10) {
     for (let count = arrivals(nowMs, served); count > 0; count--)
-      detector.countWaiting(line.push({ sinceMs: nowMs, hasLeft: false }), nowMs);
+      if (line.push({ sinceMs: nowMs, hasLeft: false }) === 1) detector.beginLine(1, nowMs);
     for (const request of nowMs % 100 === 0 ? line : []) {
       if (request.hasLeft || nowMs - request.sinceMs <= timeoutMs) continue;
       request.hasLeft = true;
       detector.countGivenUp();
     }
-    if (detector.isOverloaded && nowMs % 100 === 0) line = line.filter(({ hasLeft }) => !hasLeft);
+    if (detector.isOverloaded(nowMs) && nowMs % 100 === 0) line = line.filter(({ hasLeft }) => !hasLeft);
     for (served = 0; served < 10 && line.length > 0 && !isBlocked?.(nowMs); served++) {
-      if (detector.isOverloaded) line.pop();
+      if (detector.isOverloaded(nowMs)) line.pop();
       else line.shift();
-      detector.countResponse(line.length, nowMs - (line[0]?.sinceMs ?? nowMs), nowMs);
+      detector.countServed(line.length, nowMs - (line[0]?.sinceMs ?? nowMs), nowMs);
     }
-    if (line.length === 0) detector.reset();
-    if (detector.isOverloaded) seconds.add(Math.floor(nowMs / 1_000));
+    if (detector.isOverloaded(nowMs)) seconds.add(Math.floor(nowMs / 1_000));
     isTold ||= detector.isSaturated;
   }
   return { seconds: [...seconds], isTold };
@@ -39,10 +39,10 @@ function judge({ arrivals, timeoutMs = Number.POSITIVE_INFINITY, isBlocked }: Lo
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at);
 
 test.each([500, 3_000, Number.POSITIVE_INFINITY])(
-  'finds an overload after three or four seconds, if its clients give up after %d ms',
+  'finds an overload after about three seconds, if its clients give up after %d ms',
   (timeoutMs) => {
     const { seconds, isTold } = judge({ arrivals: () => 15, timeoutMs });
-    expect([3, 4]).toContain(seconds[0]);
+    expect([2, 3]).toContain(seconds[0]);
     expect(seconds).toEqual(range(seconds[0] ?? 0, 40));
     expect(isTold).toBe(true);
   },
@@ -62,9 +62,24 @@ test.each([1_000, 4_000, 20_000])('takes a block of %i ms for no overload, altho
   expect(judge({ arrivals: () => 7, timeoutMs: 500, isBlocked })).toEqual({ seconds: [], isTold: false });
 });
 
-test('takes blocks between which the node catches up for no overload', () => {
-  const isBlocked = (nowMs: number): boolean => nowMs % 4_000 < 3_000;
+test('takes long blocks for no overload, even if the node has only a moment between them', () => {
+  const isBlocked = (nowMs: number): boolean => nowMs % 3_000 > 10;
   expect(judge({ arrivals: () => 2, timeoutMs: 500, isBlocked })).toEqual({ seconds: [], isTold: false });
+});
+
+test('takes no series of blocks for an overload if the node catches up between them', () => {
+  fc.assert(
+    fc.property(fc.array(fc.integer({ min: 100, max: 4_000 }), { minLength: 1, maxLength: 20 }), (blocksMs) => {
+      let [fromMs, index] = [0, 0];
+      const isBlocked = (nowMs: number): boolean => {
+        const blockMs = blocksMs[index % blocksMs.length] ?? 0;
+        if (nowMs < fromMs + 1.5 * blockMs) return nowMs < fromMs + blockMs;
+        [fromMs, index] = [nowMs, index + 1];
+        return true;
+      };
+      expect(judge({ arrivals: () => 2, timeoutMs: 200, isBlocked })).toEqual({ seconds: [], isTold: false });
+    }),
+  );
 });
 
 test.each([2_000, 8_000])(

@@ -1,81 +1,45 @@
 import { expect, test } from 'vitest';
 import { SendRate } from './send-rate.ts';
 
-/** A ping that ends at `atMs`, and the requests that were responded to meanwhile. */
-type Ping = readonly [atMs: number, tookMs: number, requests: number];
-
-/** `givenUp`: the clients that give up during each ping. */
-function afterPings(pings: readonly Ping[], givenUp = 100): SendRate {
+/** The rate after one ping that has ended at 0, and during which so many earlier requests have ended. */
+function afterPing(tookMs: number, requests: number, isOverloaded = true): SendRate {
   const rate = new SendRate();
-  for (const [atMs, tookMs, requests] of pings) {
-    for (let count = 0; count < requests; count += 1) {
-      rate.countEnded();
-      rate.countResponse();
-    }
-    for (let count = 0; count < givenUp; count += 1) rate.countGivenUp();
-    rate.endPing(tookMs, atMs);
-  }
+  for (let count = 0; count < requests; count += 1) rate.countEnded();
+  rate.endPing(tookMs, isOverloaded, 0);
   return rate;
 }
 
-/** The requests that a queue without end sends in one second. */
-function sendForSecond(rate: SendRate, fromMs: number): number {
-  let sent = 0;
-  for (let nowMs = fromMs; nowMs < fromMs + 1_000; nowMs += 20) for (; rate.allows(nowMs); sent += 1) rate.countSent();
+/** The requests that a queue without end sends in each of so many seconds. `pingMs`: how long its pings take. */
+function sendFor(seconds: number, rate: SendRate, pingMs: number): readonly number[] {
+  const sent = Array.from({ length: seconds }, () => 0);
+  for (let nowMs = 0; nowMs < seconds * 1_000; nowMs += 20) {
+    const second = Math.floor(nowMs / 1_000);
+    for (; rate.allows(nowMs); rate.countSent()) sent[second] = (sent[second] ?? 0) + 1;
+    if ((nowMs + 20) % pingMs === 0) rate.endPing(pingMs, true, nowMs + 20);
+  }
   return sent;
 }
 
-test('sends as many requests as a worker that is behind has responded to, then more, and then all', () => {
-  const rate = afterPings([
-    [-2_000, 400, 200],
-    [0, 1_000, 500],
-  ]);
-  const sent = [0, 1_000, 2_000, 3_000, 4_000].map((fromMs) => sendForSecond(rate, fromMs));
-  expect(sent[0]).toBeGreaterThan(480);
-  expect(sent[0]).toBeLessThan(520);
-  expect(sent[4]).toBeGreaterThan(1_000);
-  expect([rate.allows(6_000), rate.isLimited]).toEqual([true, false]);
+test('sends a little less than a worker that is behind has finished, and more while it keeps up', () => {
+  const sent = sendFor(6, afterPing(1_000, 500), 20);
+  expect(sent[0]).toBeGreaterThan(400);
+  expect(sent[0]).toBeLessThan(430);
+  expect(sent[5]).toBeGreaterThan(650);
 });
 
-test('sends at least the usual number of requests if a job has delayed the ping', () => {
-  const rate = afterPings([
-    [-4_000, 1_000, 100],
-    [-1_000, 5, 1_500],
-    [0, 1_000, 100],
-  ]);
-  expect(sendForSecond(rate, 0)).toBeGreaterThan(380);
+test('sends less while the worker stays behind, down to half of the first limit', () => {
+  const sent = sendFor(10, afterPing(1_000, 500), 500);
+  expect(sent[1]).toBeLessThan(320);
+  expect(sent[9]).toBeCloseTo(200, -1);
 });
 
-test('sets no limit for a crowd in which hardly anybody gives up', () => {
-  const pings: readonly Ping[] = [
-    [-2_000, 400, 200],
-    [0, 1_000, 500],
-  ];
-  expect([0, 25, 26].map((givenUp) => afterPings(pings, givenUp).isLimited)).toEqual([false, false, true]);
+test('limits only during an overload', () => {
+  expect(afterPing(1_000, 500, false).isLimited).toBe(false);
+  const rate = afterPing(1_000, 500);
+  rate.endPing(1, false, 20);
+  expect(rate.isLimited).toBe(false);
 });
 
-test.each<[string, readonly Ping[]]>([
-  [
-    'few slow responses',
-    [
-      [0, 2_000, 20],
-      [3_000, 2_000, 20],
-    ],
-  ],
-  [
-    'broadcasts to many long polls',
-    [
-      [0, 300, 3_000],
-      [1_000, 300, 3_000],
-    ],
-  ],
-  [
-    'a long job once a minute',
-    [
-      [0, 5_000, 100],
-      [60_000, 5_000, 100],
-    ],
-  ],
-])('sets no limit for %s', (_, pings) => {
-  expect(afterPings(pings).isLimited).toBe(false);
+test('sets no limit for a few slow responses, or for many quick ones', () => {
+  expect([afterPing(2_000, 20).isLimited, afterPing(100, 3_000).isLimited]).toEqual([false, false]);
 });

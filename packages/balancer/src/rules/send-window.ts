@@ -8,7 +8,7 @@ export class Batch {
 /** Two requests let the worker begin one while the balancer replaces the other. */
 const sizeMin = 2;
 /** Half of the backlog of Node's servers, so that a whole window of new connections fits into it. */
-const sizeMax = 256;
+export const windowSizeMax = 256;
 /**
  * In an overload the window holds as many requests as the worker reads in this time, so that they are served before their clients give up.
  * A ping takes up to three turns, so a background job with turns of a third of this does not narrow the window.
@@ -21,7 +21,7 @@ const spanMs = 1_000;
  * loop makes requests wait.
  */
 export class SendWindow {
-  #size = sizeMax;
+  #size = windowSizeMax;
   #open = new Batch();
   /** The batch before the running ping. Null if there is no such ping. */
   #pinged: Batch | null = null;
@@ -78,7 +78,7 @@ export class SendWindow {
   endPing(nowMs: number, isOverloaded: boolean): void {
     const read = this.#read + (this.#pinged?.unread ?? 0);
     const fitting = Math.round((read * spanMs) / Math.max(1, nowMs - this.#pingedAtMs));
-    this.#size = isOverloaded ? Math.min(sizeMax, Math.max(sizeMin, fitting)) : sizeMax;
+    this.#size = isOverloaded ? Math.min(windowSizeMax, Math.max(sizeMin, fitting)) : windowSizeMax;
     this.#pinged = null;
   }
 }

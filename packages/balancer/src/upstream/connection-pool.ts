@@ -121,6 +121,10 @@ export class ConnectionPool implements UpstreamClient, BudgetConsumer {
     return this.#resting.length > 0;
   }
 
+  get size(): number {
+    return this.#all.size;
+  }
+
   get canGrow(): boolean {
     return !this.#isClosing && this.#budget.hasRoom;
   }

@@ -6,7 +6,7 @@ import { takeBacklogMs } from '../limits/backlog-waits.ts';
 import { acceptWaitMs, checkMs, rateCheckMs, spareConnectionsMax } from '../limits/limits.ts';
 import { OverloadDetector } from '../rules/overload-detector.ts';
 import { SendRate } from '../rules/send-rate.ts';
-import { type Batch, SendWindow } from '../rules/send-window.ts';
+import { type Batch, SendWindow, windowSizeMax } from '../rules/send-window.ts';
 import { type Arrival, Waiter, WaitingLine } from '../rules/waiting-line.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 import { type ConnectionPool, connectOptionsOf, type Endpoint } from './connection-pool.ts';
@@ -63,9 +63,19 @@ export interface QueuedNode {
  */
 export class NodeQueue {
   readonly #node: QueuedNode;
+  readonly #countClients: () => number;
   readonly #line = new WaitingLine<QueueTicket>();
   readonly #window = new SendWindow();
   readonly #rate = new SendRate();
+  readonly #overload = new OverloadDetector();
+  /** Random, because a worker outlives balancers. */
+  readonly #orderPrefix = `${internalHeaders.order}: ${randomBytes(4).toString('hex')}.`;
+  #sent = 0;
+  /** The worker can restore the order of requests only if they are written in it, and one on a new connection is written a turn late. */
+  #unwritten: QueueTicket | null = null;
+  /** The connections of clients that have sent a request here, and how many of them have had no connection opened for them yet. */
+  readonly #clients = new WeakSet<object>();
+  #newClients = 0;
   /** No request is sent until the worker has accepted all new connections that carry one. */
   #isHeld = false;
   /** The last spare connections have all failed. Requests then open their own, so that each fails and is retried as usual. */
@@ -74,23 +84,19 @@ export class NodeQueue {
   #timeoutTimer: NodeJS.Timeout | null = null;
   #rateTimer: NodeJS.Timeout | null = null;
   #isScheduled = false;
-  readonly #overload = new OverloadDetector();
   #wasSaturated = false;
-  /** The worker can restore the order of requests only if they are written in it, and one on a new connection is written a turn late. */
-  #unwritten: QueueTicket | null = null;
-  /** Random, because a worker outlives balancers. */
-  readonly #orderPrefix = `${internalHeaders.order}: ${randomBytes(4).toString('hex')}.`;
-  #sent = 0;
 
-  constructor(node: QueuedNode) {
+  /** `countClients`: the open connections of clients, to any node. */
+  constructor(node: QueuedNode, countClients: () => number) {
     this.#node = node;
+    this.#countClients = countClients;
   }
 
   /** Whether an overload or a crowd has kept requests waiting since the last call. So the shortest overload is announced too. */
   takeSaturation(): boolean {
     const wasSaturated = this.#wasSaturated;
     this.#wasSaturated = false;
-    return wasSaturated || this.#overload.isOverloaded;
+    return wasSaturated;
   }
 
   /** Calls `begin` now or later. */
@@ -98,6 +104,10 @@ export class NodeQueue {
     const [window, { request }] = [this.#window, ticket];
     const { down, attempts } = request;
     const backlogMs = down.connection === undefined ? 0 : takeBacklogMs(down.connection);
+    if (ticket.usesPool && down.connection !== undefined && !this.#clients.has(down.connection)) {
+      this.#clients.add(down.connection);
+      this.#newClients += 1;
+    }
     const isInRate = !this.#rate.isLimited || this.#rate.allows(performance.now());
     // Requests that have waited for the same event come in any order, so the line sorts them.
     if (this.#line.isEmpty && !request.hasWaited && this.#maySend && isInRate) {
@@ -105,16 +115,17 @@ export class NodeQueue {
       if (!isNew || !ticket.usesPool || window.unaccepted === 0) {
         this.#send(ticket, isNew, 0);
         if (window.isHalfFull) this.#ping(0);
+        else this.#openAhead();
         return;
       }
     }
     const nowMs = performance.now();
+    if (this.#line.isEmpty) this.#overload.beginLine(this.#inFlight, nowMs);
     // In an overload the newest goes first, so an earlier place would be a worse one.
-    ticket.waiter = new Waiter(ticket, arrivalOf(request, this.#overload.isOverloaded ? 0 : backlogMs), nowMs);
+    ticket.waiter = new Waiter(ticket, arrivalOf(request, this.#overload.isOverloaded(nowMs) ? 0 : backlogMs), nowMs);
     ticket.hasWaited = true;
     // A request that may have run has a deadline, and one without a client is the supervisor's probe.
     this.#line.add(ticket.waiter, attempts.prior !== null || down.connection === undefined);
-    this.#overload.countWaiting(this.#inFlight, nowMs);
     this.#timeoutTimer ??= setTimeout(() => this.#checkTimeouts(), checkMs).unref();
     this.#schedule();
   }
@@ -134,30 +145,31 @@ export class NodeQueue {
     if (this.#window.isBeforePing(ticket.batch)) this.#rate.countEnded();
     this.#window.leave(ticket.batch, ticket.isOnNewConnection);
     ticket.batch = null;
+    if (this.#overload.isWatching) this.#countServed();
     this.#schedule();
   }
 
-  countResponse(): void {
-    this.#rate.countResponse();
+  /** A request counts as served also if the app has run it for a client that had left. */
+  #countServed(): void {
     const overload = this.#overload;
-    if (!overload.isWatching) return;
-    const [wasOverloaded, nowMs] = [overload.isOverloaded, performance.now()];
-    overload.countResponse(this.#inFlight, this.#line.waitMs(nowMs), nowMs);
+    const nowMs = performance.now();
+    const wasOverloaded = overload.isOverloaded(nowMs);
+    overload.countServed(this.#inFlight, this.#line.waitMs(nowMs), nowMs);
     this.#wasSaturated ||= overload.isSaturated;
-    if (wasOverloaded || !overload.isOverloaded) return;
+    if (wasOverloaded || !overload.isOverloaded(nowMs)) return;
     for (const waiter of this.#line.list()) if (waiter.item.request.hasClientLeft) this.#turnAway(waiter, 'dropped');
   }
 
   /** Only an overload drops a request for that. */
-  clientLeft({ waiter, hasWaited, batch }: QueueTicket): void {
+  clientLeft({ waiter, batch }: QueueTicket): void {
     if (waiter === null && batch === null) return;
-    this.#rate.countGivenUp();
-    if (hasWaited) this.#overload.countGivenUp();
-    if (waiter !== null && this.#overload.isOverloaded) this.#turnAway(waiter, 'dropped');
+    this.#overload.countGivenUp();
+    if (waiter !== null && this.#overload.isOverloaded(performance.now())) this.#turnAway(waiter, 'dropped');
   }
 
   /** The node gets no more requests, so those that wait are routed again. */
   turnAwayAll(): void {
+    this.#newClients = 0;
     for (const waiter of this.#line.list()) this.#turnAway(waiter, 'closed');
   }
 
@@ -165,10 +177,13 @@ export class NodeQueue {
   serve(): void {
     const [line, window] = [this.#line, this.#window];
     this.#isHeld &&= window.unaccepted > 0;
-    if (line.isEmpty && !this.#isHeld) return;
+    if (line.isEmpty && !this.#isHeld) {
+      this.#openAhead();
+      return;
+    }
     const nowMs = performance.now();
     while (this.#maySend) {
-      const waiter = line.next(this.#overload.isOverloaded, nowMs);
+      const waiter = line.next(this.#overload.isOverloaded(nowMs), nowMs);
       if (waiter === null) break;
       if (!this.#rate.allows(nowMs)) {
         this.#rateTimer ??= setTimeout(() => this.#serveInRate(), rateCheckMs).unref();
@@ -233,6 +248,18 @@ export class NodeQueue {
     if (!this.#node.pool.hasResting) this.#ping(Math.min(spareConnectionsMax, this.#window.room, this.#line.size));
   }
 
+  /**
+   * Under plain Node each client has a connection of its own, on which a long turn reads its request. So the pool gets one for each new
+   * client, up to a whole window, while the worker's turns are still short.
+   */
+  #openAhead(): void {
+    if (this.#newClients === 0 || this.#window.isPinging) return;
+    const missing = Math.min(this.#newClients, Math.min(windowSizeMax, this.#countClients()) - this.#node.pool.size);
+    const spare = Math.min(missing, spareConnectionsMax);
+    this.#newClients = Math.max(0, missing - spare);
+    if (spare > 0 && this.#node.pool.canGrow) this.#ping(spare);
+  }
+
   /** Opens `spare` connections first, which the pool uses when the ping has shown that they are accepted. */
   #ping(spare: number): void {
     if (this.#window.isPinging) return;
@@ -242,8 +269,9 @@ export class NodeQueue {
     // undici connects and writes only later in this turn, and the ping must come behind that.
     setImmediate(ping, this.#node.endpoint, () => {
       const nowMs = performance.now();
-      this.#window.endPing(nowMs, this.#overload.isOverloaded);
-      this.#rate.endPing(nowMs - beganAtMs, nowMs);
+      const isOverloaded = this.#overload.isOverloaded(nowMs);
+      this.#window.endPing(nowMs, isOverloaded);
+      this.#rate.endPing(nowMs - beganAtMs, isOverloaded, nowMs);
       this.#isRefusing = accepted?.() === 0;
       this.serve();
     });
@@ -251,7 +279,6 @@ export class NodeQueue {
 
   #remove(waiter: Waiter<QueueTicket>): void {
     this.#line.remove(waiter);
-    if (this.#line.isEmpty) this.#overload.reset();
     waiter.item.waiter = null;
   }
 

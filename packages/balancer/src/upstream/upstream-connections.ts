@@ -138,14 +138,14 @@ export class NodeConnections extends UpstreamConnections {
   /** The app's responses to users. */
   readonly responses = { requests: 0, errors: 0 };
   readonly address: string;
-  readonly queue = new NodeQueue(this);
+  readonly queue: NodeQueue;
   isLeaving = false;
   /** `inFlight` when the death became known. It shows whether a request ran there alone. */
   inFlightAtDeath: number | null = null;
   /** When a broken connection was last reported to the supervisor, on the monotonic clock. */
   resetReportedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(member: Member, folder: string, budget: ConnectionBudget) {
+  constructor(member: Member, folder: string, budget: ConnectionBudget, countClients = (): number => 0) {
     const address = formatAddress(member);
     const endpoint = {
       origin: workerOrigin,
@@ -158,6 +158,7 @@ export class NodeConnections extends UpstreamConnections {
     super(endpoint, budget);
     this.member = member;
     this.address = address;
+    this.queue = new NodeQueue(this, countClients);
   }
 
   /** Also has the requests in the queue routed again. */
@@ -200,16 +201,19 @@ export class NodeConnectionTable {
   readonly #byMember = new Map<Member, NodeConnections>();
   readonly #budget: ConnectionBudget;
   readonly #nodeMax: () => number;
+  readonly #countClients: () => number;
 
-  /** `budget`: of the connections to all nodes together. `nodeMax`: those to one of them. */
+  /** `budget`: of the connections to all nodes together. `nodeMax`: those to one of them. `countClients`: the open connections of clients. */
   constructor(
     folder: string,
     budget: ConnectionBudget = new ConnectionBudget(),
     nodeMax: () => number = () => Number.POSITIVE_INFINITY,
+    countClients: () => number = () => 0,
   ) {
     this.#folder = folder;
     this.#budget = budget;
     this.#nodeMax = nodeMax;
+    this.#countClients = countClients;
   }
 
   /** The upstream of this member, made at first use. */
@@ -219,7 +223,12 @@ export class NodeConnectionTable {
     const address = formatAddress(member);
     let upstream = this.#byAddress.get(address);
     if (upstream === undefined) {
-      upstream = new NodeConnections(member, this.#folder, new ConnectionBudget(this.#nodeMax, this.#budget));
+      upstream = new NodeConnections(
+        member,
+        this.#folder,
+        new ConnectionBudget(this.#nodeMax, this.#budget),
+        this.#countClients,
+      );
       this.#byAddress.set(address, upstream);
     }
     this.#byMember.set(member, upstream);
