@@ -112,7 +112,8 @@ export class NodeQueue {
     // Requests that have waited for the same event come in any order, so the line sorts them.
     if (this.#line.isEmpty && !request.hasWaited && this.#maySend && isInRate) {
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
-      if (!isNew || !ticket.usesPool || window.unaccepted === 0) {
+      // A new connection behind others would be accepted later than an old one becomes free.
+      if (!isNew || !ticket.usesPool || (window.unaccepted === 0 && !window.isPinging)) {
         this.#send(ticket, isNew, 0);
         if (window.isHalfFull) this.#ping(0);
         else this.#openAhead();
