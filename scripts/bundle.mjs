@@ -27,6 +27,7 @@ const bundle = join(face, 'bundle');
 const started = {
   cli: 'limpet/dist/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
+  trial: 'worker/dist/trial/trial.js',
   'drill-app': 'limpet/dist/drill/app.js',
   'baseline-node': 'limpet/dist/compare/baseline-node.js',
 };

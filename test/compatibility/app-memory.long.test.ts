@@ -145,7 +145,7 @@ describe('the report on what an app keeps in each process', () => {
   test('has with one node only what a restart or a deploy gets wrong', async () => {
     const cluster = await start(1);
     for (const path of ['/limit', '/emit', '/store']) await fetch(cluster.url + path);
-    await expect.poll(() => subjectsOf(cluster)).toEqual(['lowdb', 'memorystore']);
+    await expect.poll(() => subjectsOf(cluster)).toEqual(['memorystore']);
   });
 
   test('has the package that the app itself is, and one whose revocations the sessions outlive', async () => {

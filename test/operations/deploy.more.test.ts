@@ -54,3 +54,20 @@ test('a canary that fails too many requests is recalled by itself, and its users
   const counts = await Promise.all(users.map(async ({ client }) => (await client.get('/api/counter')).json().count));
   expect(counts).toEqual(Array(20).fill(1));
 });
+
+test('a version that has failed each of its few requests is not confirmed, with and without --keep-old', async () => {
+  const cluster = await startCluster({ nodes: 2 });
+  const app = join(cluster.folder, 'failing.cjs');
+  writeFileSync(
+    app,
+    "require('node:http').createServer((_, res) => res.writeHead(500).end()).listen(process.env.PORT);",
+  );
+  for (const flags of [[], ['--keep-old', '1h']]) {
+    const words = ['deploy', app, '--name', 'bad', '--over', '5s', ...flags, '--run-dir', cluster.runDir];
+    const deploy = runLimpet(words, { timeoutMs: 60_000 });
+    await waitUntil(async () => (await fetch(cluster.url)).status === 500);
+    expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('its only request has failed') });
+    expect((await cluster.status()).versions.map(({ name }) => name)).toEqual(['v1']);
+    expect((await fetch(cluster.url)).status).not.toBe(500);
+  }
+});

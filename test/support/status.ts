@@ -33,6 +33,7 @@ export interface StatusJson {
     readonly requests: number;
     readonly errors: number;
   }[];
+  readonly rollout: { readonly stage?: string } | null;
   readonly lastRecall: { readonly version: string; readonly why: string } | null;
   readonly appFile: string | null;
   readonly exceptions: number;

@@ -7,6 +7,7 @@ import { renderMetrics } from './cluster/admin/prometheus.ts';
 import type { AdminBackend } from './cluster/admin/routes.ts';
 import { type ClusterContext, type ClusterOwner, createContext, recordAddresses } from './cluster/context.ts';
 import { advanceVersions } from './cluster/deploys/deploy.ts';
+import { advanceStopFirst } from './cluster/deploys/rollout-stop-first.ts';
 import { killNode, onWorkerEnd } from './cluster/failover.ts';
 import { watchIdleness } from './cluster/idle.ts';
 import { controlHandlers } from './cluster/messages.ts';
@@ -146,6 +147,8 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
     writeOptions(cluster.run.options, cluster.recorded, cluster.warn);
     cluster.guard = new RunDirectoryGuard(environment, cluster.sessionLog);
     cluster.stopTasks = startTasks(cluster);
+    // An earlier supervisor may have stopped the only worker for a deploy, and then its node must not start again.
+    advanceStopFirst(cluster);
     cluster.workers.startAll();
     cluster.balancers.startAll();
     await cluster.serving.promise;

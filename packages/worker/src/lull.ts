@@ -48,6 +48,12 @@ export async function serveUntilLull(
 }
 
 /** Its client reconnects by itself, and it may never end. Headers that are passed to `writeHead` are only in `_header`. */
-export const isEventStream: RequestTest = ({ response }) =>
+const isEventStream: RequestTest = ({ response }) =>
   response?.req.method === 'GET' &&
   /^content-type: *text\/event-stream/im.test(String(Reflect.get(response, '_header')));
+
+export const isGet = ({ response }: RunningRequest): boolean => response?.req.method === 'GET';
+
+/** Stands for a socket, and its client reconnects. socket.io polls in this way where it has no WebSocket. */
+export const isSocketLike = (run: RunningRequest): boolean =>
+  isEventStream(run) || (isGet(run) && /[?&]EIO=\d.*&sid=/.test(run.response?.req.url ?? ''));

@@ -1,13 +1,8 @@
 import type { RunningRequest } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { ControlClient } from './control/control-client.ts';
-import { isEventStream, serveUntilLull } from './lull.ts';
-
-const isGet = ({ response }: RunningRequest): boolean => response?.req.method === 'GET';
-
-/** Stands for a socket, and its client reconnects. socket.io polls in this way where it has no WebSocket. */
-const isSocketLike = (run: RunningRequest): boolean =>
-  isEventStream(run) || (isGet(run) && /[?&]EIO=\d.*&sid=/.test(run.response?.req.url ?? ''));
+import type { ExtraPorts } from './listen/extra-ports.ts';
+import { isGet, isSocketLike, serveUntilLull } from './lull.ts';
 
 /** The app has decided what it responds, and the rest depends on how fast the client reads. */
 const isDownload = (run: RunningRequest): boolean =>
@@ -17,10 +12,11 @@ const isExempt = (run: RunningRequest): boolean => isSocketLike(run) || isDownlo
 
 /**
  * Carries out `stand-by`: the worker comes to a point at which its app serves nobody, so that another worker can serve all users from then
- * on. Downloads go on. The process keeps running, and serves again if a rollback returns it to the ring.
+ * on. Downloads go on. The app's other ports change over in the same step.
  */
-export function standByOnRequest(control: ControlClient, handler: AppRequestHandler): void {
+export function standByOnRequest(control: ControlClient, handler: AppRequestHandler, ports: ExtraPorts): void {
   const { node, views, webSockets } = handler.options;
+  const isReplaced = (): boolean => views.current?.ring.includes(node) !== true;
   let endHold = (): void => {};
 
   async function standBy(sequence: number, graceMs: number): Promise<void> {
@@ -29,14 +25,16 @@ export function standByOnRequest(control: ControlClient, handler: AppRequestHand
     for (const run of remaining) if (isSocketLike(run)) run.response?.destroy();
     await webSockets.closeAll(0);
     endHold();
+    ports.close();
     // The supervisor may have died.
     const timer = setTimeout(() => endHold(), handler.holdMs);
-    const isReplaced = (): boolean => views.current?.ring.includes(node) !== true;
     const unsubscribe = views.subscribe(() => isReplaced() && endHold());
     endHold = () => {
       endHold = () => {};
       clearTimeout(timer);
       unsubscribe();
+      if (isReplaced()) ports.endConnections();
+      else ports.open();
       webSockets.acceptAgain();
       release();
     };
@@ -44,6 +42,13 @@ export function standByOnRequest(control: ControlClient, handler: AppRequestHand
     control.send({ kind: 'standing-by', sequence, running });
     if (isReplaced()) endHold();
   }
+
+  // The worker that this one replaces has freed its ports before the view.
+  let wasInRing = false;
+  views.subscribe(() => {
+    if (!wasInRing && !isReplaced()) ports.open();
+    wasInRing = !isReplaced();
+  });
 
   control.onMessage((message) => {
     if (message.kind === 'stand-by') void standBy(message.sequence, message.graceMs);

@@ -109,7 +109,6 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
   stopWhenTold(worker, admission, peers);
   answerSessionQuestions(worker, readsOwnCookie);
-  standByOnRequest(control, admission);
   const start: AppStart = { instance: 0, stopYielding: () => {} };
   const notes = new PortNotices();
   const { readiness, earlySocket } = reportReadiness(worker, start, notes, () => listener.askedPort);
@@ -117,7 +116,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     announce(notes, text);
     readiness.repeat();
   });
-  leaveWhenRefusing(worker, ownPorts, peers);
+  standByOnRequest(control, admission, ownPorts);
+  leaveWhenRefusing(worker, admission, ownPorts, peers);
   const listener = interceptListen(worker, { admission, readiness, earlySocket, ownPorts, notes });
   renewSocketsWhenTold(worker, [listener, peers, calls], notes);
   await proveGate(parts.endpoint.makePrivate()).catch(endWithout);
@@ -343,10 +343,16 @@ function shareOtherPorts({ sockets }: WorkerIdentity, report: (text: string) => 
   return ownPorts;
 }
 
-function leaveWhenRefusing({ control, stopper }: ConnectedWorker, ownPorts: ExtraPorts, peers: AppPeers): void {
+function leaveWhenRefusing(
+  { control, stopper }: ConnectedWorker,
+  { admission }: AppRequestHandler,
+  ownPorts: ExtraPorts,
+  peers: AppPeers,
+): void {
   stopper.onRefusing((isOnlyNode) => {
+    const heldMs = performance.now() - (admission.heldSinceMs ?? performance.now());
     // Of any other node, the balancers know from the view that it is leaving.
-    if (isOnlyNode) control.send({ kind: 'refusing' });
+    if (isOnlyNode) control.send({ kind: 'refusing', heldMs });
     ownPorts.close();
     peers.leave();
   });

@@ -4,7 +4,7 @@ import type { RunningRequest, RunningRequests } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { WebSockets } from './http/websockets.ts';
 import type { AppSocketPath } from './listen/app-socket.ts';
-import { isEventStream, serveUntilLull } from './lull.ts';
+import { isSocketLike, serveUntilLull } from './lull.ts';
 import { StopSignals } from './process/stop-signals.ts';
 
 /** The time for the app's own shutdown, unless the supervisor sets one. */
@@ -107,7 +107,7 @@ export class GracefulStop {
     this.#stopping = true;
     const beganMs = this.#expectedSinceMs ?? performance.now();
     const endsAt = performance.now() + graceMs;
-    const lull = flushes && this.#handler !== null ? await serveUntilLull(this.#handler, endsAt, isEventStream) : null;
+    const lull = flushes && this.#handler !== null ? await serveUntilLull(this.#handler, endsAt, isSocketLike) : null;
     this.#handler?.admission.stop();
     this.#endpoint.shut();
     this.#onRefusing(flushes);
@@ -115,7 +115,7 @@ export class GracefulStop {
     lull?.release();
     const webSocketsClosed = this.#webSockets.closeAll(lull === null ? spreadMs : 0);
     await this.#running.idle(endsAt - performance.now());
-    reportCut(lull === null ? this.#running.open() : lull.remaining.filter((run) => !isEventStream(run)), graceMs);
+    reportCut(lull === null ? this.#running.open() : lull.remaining.filter((run) => !isSocketLike(run)), graceMs);
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
     await this.#untilDisconnected(Math.min(endsAt, performance.now() + disconnectMs));
     await last?.();

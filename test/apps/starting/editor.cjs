@@ -1,5 +1,6 @@
 // Keeps a document in memory while somebody edits it, and saves it whole. Appends what it does for users to the file `served`.
 const { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
+const { createServer } = require('node:net');
 const express = require('express');
 const session = require('express-session');
 const { WebSocketServer } = require('ws');
@@ -18,7 +19,6 @@ const app = express();
 app.use(session({ secret: 'fixed', resave: false, saveUninitialized: false }));
 app.post('/count', (req, res) => {
   serve();
-  if (isMarked('fails')) return res.sendStatus(500);
   req.session.count = (req.session.count ?? 0) + 1;
   res.send(String(req.session.count));
 });
@@ -29,6 +29,7 @@ app.post('/slow', (_req, res) => {
     res.send(version);
   });
 });
+app.get('/version', (_req, res) => res.send(version));
 app.get('/download', (_req, res) => {
   res.write('begun ');
   when('end-download', () => res.end(version));
@@ -36,6 +37,8 @@ app.get('/download', (_req, res) => {
 app.get('/events', (_req, res) => res.writeHead(200, { 'content-type': 'text/event-stream' }).write(':\n\n'));
 
 const sockets = new WebSocketServer({ server: app.listen(process.env.PORT) });
+if (process.env.SECOND_PORT)
+  createServer((socket) => socket.write(version)).listen(process.env.SECOND_PORT, '127.0.0.1');
 let open = '';
 sockets.on('connection', (socket) => {
   serve();

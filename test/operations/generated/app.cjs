@@ -1,6 +1,6 @@
 // An express-session app that knows nothing of Limpet. Each tab of a user counts its writes in an attribute of its own.
 const { createHash } = require('node:crypto');
-const { appendFileSync } = require('node:fs');
+const { appendFileSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
 const { pipeline, Readable } = require('node:stream');
 const { setTimeout: sleep } = require('node:timers/promises');
 const express = require('express');
@@ -14,6 +14,13 @@ const sessions = session({ secret: 'generated', resave: false, saveUninitialized
 /** The order of these lines shows which process has served what, and whether two have served at the same time. */
 const record = (id) => appendFileSync('journal.txt', `${process.pid} ${id}\n`);
 
+// As an app with a data file: it reads its edits at the start, and writes them at the end.
+const edits = JSON.parse(readFileSync('edits.json', 'utf8'));
+process.on('exit', () => {
+  writeFileSync(`edits.${process.pid}`, JSON.stringify(edits));
+  renameSync(`edits.${process.pid}`, 'edits.json');
+});
+
 const describe = ({ session, query }) => ({
   user: session.user,
   count: session[query.tab] ?? 0,
@@ -22,7 +29,8 @@ const describe = ({ session, query }) => ({
 });
 
 function count(req) {
-  record(req.query.id);
+  record(`${req.query.id} edits`);
+  edits.push(req.query.id);
   req.session[req.query.tab] = (req.session[req.query.tab] ?? 0) + 1;
 }
 
@@ -40,6 +48,7 @@ app.post('/sign-in', (req, res, next) =>
   }),
 );
 app.get('/read', (req, res) => res.json(describe(req)));
+app.get('/edits', (_req, res) => res.json(edits));
 app.post('/write', (req, res) => {
   count(req);
   res.json(describe(req));

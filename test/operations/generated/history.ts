@@ -21,11 +21,15 @@ export class History {
   readonly #kills: (Period & { readonly pid: number })[] = [];
   readonly #outages: Period[] = [];
   #requests = 0;
+  /** The lines of the journal before this one may have edits that the operator has put at risk. */
+  #editsFrom = 0;
+  #risksEdits = false;
 
   /** `folder`: the app's working directory. */
   constructor(folder: string) {
     this.#journal = join(folder, 'journal.txt');
     writeFileSync(this.#journal, '');
+    writeFileSync(join(folder, 'edits.json'), '[]');
   }
 
   get requests(): number {
@@ -71,6 +75,28 @@ export class History {
   /** From now on the operator has asked for more than one process. */
   allowSeveralProcesses(): void {
     appendFileSync(this.#journal, `${severalMark}\n`);
+  }
+
+  /** The operator has chosen the quick changeover, which may lose the edits up to the next `checkEdits`. */
+  riskEdits(): void {
+    this.#risksEdits = true;
+  }
+
+  /** Until several processes were allowed, the app has every edit, apart from those that were in the memory of a killed process. */
+  async checkEdits(readEdits: () => Promise<readonly string[]>): Promise<void> {
+    const lines = this.#readJournal();
+    if (lines.includes(severalMark)) return;
+    if (this.#risksEdits) this.#editsFrom = lines.length;
+    this.#risksEdits = false;
+    const kept = new Set(await readEdits());
+    const made = lines.slice(this.#editsFrom).flatMap((line) => {
+      const [pid, id = '', verb] = line.split(' ');
+      return verb === 'edits' && !this.#kills.some((kill) => kill.pid === Number(pid)) ? [id] : [];
+    });
+    const lost = made.filter((id) => !kept.has(id));
+    if (lost.length > 0)
+      this.fail(`${lost.length} of ${made.length} edits of the app's file are lost, first ${lost[0]}`);
+    else this.log(`the app has all ${made.length} edits`);
   }
 
   /** Until several were allowed, no process may have served after its successor began to. */

@@ -106,12 +106,11 @@ const commands = {
     const isOneNode = before.versions.every(({ nodes }) => nodes.length <= 1);
     if (!isOneNode) history.allowSeveralProcesses();
     // With several nodes, the default of half a minute would make the test slow.
-    return deploy(
-      input,
-      isOneNode ? rng.pick([[], ['--over', '0s']]) : ['--over', rng.pick(['0s', '1s', '3s'])],
-      false,
-    );
+    const flags = isOneNode ? rng.pick([[], ['--over', '0s']]) : ['--over', rng.pick(['0s', '1s', '3s'])];
+    if (flags.length > 0) history.riskEdits();
+    return deploy(input, flags, false);
   },
+  'plain deploy': (input) => deploy(input, [], false),
   'deploy --keep-old'(input) {
     input.history.allowSeveralProcesses();
     return deploy(input, ['--keep-old', '10m', '--over', input.rng.pick(['0s', '1s'])], true);

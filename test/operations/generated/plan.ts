@@ -59,8 +59,15 @@ export function drawPlan(seed: number): OperationsPlan {
     if (rng.chance(0.08)) steps.push({ first: 'broken restart', second: null });
     else steps.push({ first: draw(), second: rng.chance(0.4) ? { name: draw(), afterMs: rng.int(2_000) } : null });
   }
+  if (nodes === 1 && !isSlow) steps.unshift(drawInterruptedDeploy(new Rng(seed, 1_000_000)));
   const shutdown = rng.pick(['exits', 'closes', 'lingers'] as const);
   return { seed, nodes, balancers: rng.pick([1, 1, 2]), startMs: isSlow ? slowStartMs : 0, shutdown, steps };
+}
+
+/** The second operation may meet the trial, the end of the old process, the start of the new one, or the time of watching. */
+function drawInterruptedDeploy(rng: Rng): PlannedStep {
+  const name = rng.weighted({ rollback: 3, kill: 2, restart: 1 });
+  return { first: 'plain deploy', second: { name, afterMs: rng.int(8_000) } };
 }
 
 export function describePlan({ seed, nodes, startMs, steps }: OperationsPlan): string {

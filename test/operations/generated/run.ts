@@ -107,6 +107,7 @@ class SeedRun {
     );
     this.#endOutage();
     this.#endOutage = () => {};
+    await this.#history.checkEdits(async () => (await fetch(`${this.#cluster.url}/edits`)).json() as Promise<string[]>);
   }
 
   async #operate(name: OperationName, isAlone: boolean): Promise<void> {

@@ -383,8 +383,13 @@ export class NodeRouter implements Router {
   async #cutAfter(upstream: NodeConnections, why: string | undefined): Promise<FinalResult> {
     this.#request.down.cut();
     const about = { request: this.#request.id, node: this.chosen, why };
-    warnRateLimited(this.#context.log, `cut by ${this.chosen}`, about, 'a node broke off its response');
+    const warn = (): void =>
+      warnRateLimited(this.#context.log, `cut by ${about.node}`, about, 'a node broke off its response');
+    const isEventStream = this.#context.eventStreams.has(this.#request.down);
+    if (!isEventStream) warn();
     const end = await this.#awaitDeath('part', upstream);
+    // Limpet itself closes the event streams of a worker that it replaces.
+    if (isEventStream && !this.#context.cluster.isReplaced(upstream.member)) warn();
     if (end.kind === 'died' && end.suspicion === 'alone') this.#reportCulprit();
     return { kind: 'done' };
   }

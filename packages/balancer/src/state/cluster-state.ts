@@ -97,6 +97,12 @@ export class ClusterState {
     return last !== undefined && this.view !== null && compareViews(this.view, last) <= 0;
   }
 
+  /** Whether the member has left the ring, or is about to, without having died. */
+  isReplaced(member: Member): boolean {
+    const isInRing = this.isListed(member) && this.view?.ring.includes(member.id) === true;
+    return this.deathOf(member) === null && (this.isRestarting || !isInRing);
+  }
+
   /** Whether some member can be given a request, and does not hang. */
   get hasResponsiveNodes(): boolean {
     const { ring = [], members = {} } = this.view ?? {};

@@ -261,9 +261,7 @@ export class Membership {
   #changeOver(view: View, joiners: readonly NodeId[], replaced: readonly NodeId[], nowMs: number): MembershipEffect {
     const joined = joiners.reduce((next, node) => this.#viewWithCandidate(next, node), view);
     const homing = this.#pendingRules?.desired ?? view.homing;
-    const next = { ...replaced.reduce(draining, joined), ...(homing !== undefined && { homing }) };
-    for (const node of replaced) this.#rejoin(next, node);
-    return this.#publish(next, nowMs);
+    return this.#publish({ ...replaced.reduce(draining, joined), ...(homing !== undefined && { homing }) }, nowMs);
   }
 
   #contentOf(move: Exclude<RingChange, { kind: 'wait' }>, view: View, nowMs: number): View {

@@ -23,18 +23,10 @@ describe('a node on standby', () => {
     expect(membership.view?.homing?.main).toBe(1);
   });
 
-  test('is not drained, and returns in a single view', () => {
+  test('has the replaced node drained once it has its sessions', () => {
     const membership = prepared();
     membership.step(standby([n1], 1), 0);
-    expect(told(reportAll(membership))).toEqual(['settled']);
-    expect(told(membership.step(standby([n2]), 0))).toEqual(['n1 (n2 leaves)']);
-  });
-
-  test('is drained when it is no longer wanted', () => {
-    const membership = prepared();
-    membership.step(standby([n1], 1), 0);
-    reportAll(membership);
-    expect(told(membership.step({ kind: 'want', nodes: [n2] }, 0))).toEqual(['drained n1.1']);
+    expect(told(reportAll(membership))).toEqual(['drained n1.1', 'settled']);
   });
 
   test('does not step in when the serving one dies', () => {

@@ -270,7 +270,11 @@ export type ToSupervisor =
   /** The app has closed a server that had served users, and another one has taken its place. */
   | { readonly kind: 'replaced' }
   /** The only worker is stopping, and its socket is gone. It waits for the balancers to close their connections. */
-  | { readonly kind: 'refusing' }
+  | {
+      readonly kind: 'refusing';
+      /** For how long it has held new requests back before. */
+      readonly heldMs?: number;
+    }
   /** Repeated while true: the worker has taken over every session that this view gives it. */
   | {
       readonly kind: 'done';

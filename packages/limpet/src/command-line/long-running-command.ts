@@ -25,6 +25,8 @@ export interface LongRunningCommand<Q extends Query> {
   describe(status: Status): string;
   /** Returns why the operation can no longer complete, or null. */
   failure?(status: Status): string | null;
+  /** Printed before the result, whatever that is. */
+  notes?(status: Status): readonly string[];
   /** The line printed on success. */
   readonly done: string | ((status: Status) => string);
   /** Further fields of the result in JSON. */
@@ -66,7 +68,9 @@ export async function runToCompletion<Q extends Query>(
     const why = operation.failure?.(status) ?? null;
     const isDone = why === null && operation.isDone(status);
     if (!asJson && (isDone || why !== null))
-      call.screen.lines((status.restartAdvice ?? []).map((line) => `note: ${line}`));
+      call.screen.lines(
+        [...(operation.notes?.(status) ?? []), ...(status.restartAdvice ?? [])].map((line) => `note: ${line}`),
+      );
     if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
     const takenMs = Math.round(performance.now() - begin);
     if (isDone) {

@@ -1,4 +1,5 @@
 import { duration, options, whole } from '@limpet/config';
+import type { Status } from '@limpet/supervisor';
 import { clientCommand, connect, flag, jsonFlag } from '../command-line/command.ts';
 import { explainRemoval, readFlag, readVersion, versionFlags } from '../command-line/flag-values.ts';
 import {
@@ -8,7 +9,9 @@ import {
   runToCompletion,
 } from '../command-line/long-running-command.ts';
 
-import { formatAge } from '../output/units.ts';
+import { formatAge, ms } from '../output/units.ts';
+
+type RolloutStage = NonNullable<NonNullable<Status['rollout']>['stage']>;
 
 /** Percentage of failed requests above which a deploy is rolled back. */
 const errorsMaxDefault = 5;
@@ -18,7 +21,7 @@ export const deploy = clientCommand({
   usage: 'deploy [<file>] [--keep-old <time>] [--over <time>] [options]',
   summary: 'replaces the running version of the app with a new one, under load',
   about:
-    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. With one node, all users change over in one step, so that two processes never serve at once. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
+    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. With one node, new requests wait while the old process ends and the new one starts, so that the new one finds all that the old one has saved. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
   words: [0, 1],
   wordName: 'the file of the new version',
   flags: [
@@ -28,7 +31,7 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'How long the users take to move, or with --keep-old, how long errors lead to a rollback. Default: 30s, but with one node the users move in one step.',
+      'How long the users take to move. Default: 30s. With --keep-old, it is the time in which errors lead to a rollback. With one node, 0s spares requests the wait, but the new process starts beside the old one, and misses what that saves to files afterwards.',
     ),
     flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
     ...versionFlags,
@@ -55,25 +58,27 @@ export const deploy = clientCommand({
       describe: (status) => {
         const { rollout, ring } = status;
         if (rollout === null) return describeMove(status);
-        if (rollout.from === made.name) return `${made.name} is rolled back: its nodes are stopping`;
+        if (rollout.from === made.name)
+          return `${made.name} is rolled back: ${rollout.isOneStep ? `the users go to ${rollout.to}` : 'its nodes are stopping'}`;
         if (status.versions.some(({ name, keptUntilMs }) => name === rollout.from && keptUntilMs !== null))
           return `${made.name} serves each page load, and is watched for errors`;
+        if (rollout.stage !== undefined) return describeStage(rollout.stage, rollout);
         if (rollout.isOneStep && rollout.moved === 0) return `${made.name} starts, and then all users change over`;
-        if (rollout.isOneStep && status.versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0))
-          return `${made.name} serves all users, and is watched for errors`;
         if (rollout.moved === 0)
           return `${made.name} starts: ${made.nodes.filter((node) => ring.includes(node)).length} of ${made.nodes.length} nodes`;
-        return rollout.moved < 100
-          ? `${rollout.moved} % of the users are moving to ${made.name}`
+        if (rollout.moved < 100) return `${rollout.moved} % of the users are moving to ${made.name}`;
+        return status.versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0)
+          ? `${made.name} serves all users, and is watched for errors`
           : `stopping the nodes of ${rollout.from}`;
       },
       // A script may deploy again as soon as this returns, so the rollback has to be over.
       failure: (status) =>
         status.versions.some(({ name }) => name === made.name)
           ? findStalledRollout(status)
-          : explainRemoval(status, made.name),
-      done({ versions: [, old] }) {
-        const names = `the nodes have new names: ${made.nodes.join(', ')}`;
+          : explainFailedDeploy(status, made.name),
+      notes: (status) => (made.note === undefined ? describeWait(status) : [made.note]),
+      done({ versions: [main, old] }) {
+        const names = `the nodes have new names: ${main?.nodes.join(', ')}`;
         if (old?.keptUntilMs == null || old.nodes.length === 0) return `${made.name} serves all users; ${names}`;
         return `${made.name} serves each page load; ${old.name} stays ${formatAge(old.keptUntilMs - Date.now())} for open pages; ${names}`;
       },
@@ -81,12 +86,35 @@ export const deploy = clientCommand({
   },
 });
 
+function describeStage(stage: RolloutStage, { from, to }: { readonly from: string; readonly to: string }): string {
+  return {
+    trial: `${to} starts in a trial that changes nothing, while ${from} serves`,
+    stop: `${from} finishes its requests and ends`,
+    start: `${to} starts, while requests wait`,
+    watch: `${to} serves all users, and is watched for errors`,
+  }[stage];
+}
+
+function describeWait({ deployWaitMs }: Status): readonly string[] {
+  if (deployWaitMs === undefined) return [];
+  return [
+    `requests have waited up to ${ms(deployWaitMs)}, while one process ended and the next one started. If all the app's data is in a database, limpet deploy --over 0s spares them that; an app that keeps data in files may lose changes with it`,
+  ];
+}
+
+/** Why the version is gone, and what has become of the one that should serve in its place. */
+function explainFailedDeploy(status: Status, name: string): string {
+  const { lastRecall, versions } = status;
+  const more = [findFailedVersion(status, versions[0]?.name ?? ''), lastRecall?.version === name && lastRecall.warning];
+  return [explainRemoval(status, name), ...more.filter(Boolean)].join('. ');
+}
+
 export const rollback = clientCommand({
   name: 'rollback',
   usage: 'rollback [--json]',
-  summary: 'goes back at once to the version that a deploy has kept',
+  summary: 'goes back to the version that a deploy has kept, or is just replacing',
   about:
-    'Makes the version that the last deploy with --keep-old has kept the main one again. All users return to it at once, with their latest data, and the nodes of the new version stop. If no version is kept, deploy the old file instead.',
+    'Makes the version that the last deploy with --keep-old has kept the main one again. All users return to it at once, with their latest data, and the nodes of the new version stop. During a deploy of a single node, it ends the new process and then starts the old version again. If no version is kept, deploy the old file instead.',
   examples: [['limpet rollback', 'within the time of --keep-old']],
   async run(call) {
     const ask = await connect(call);
@@ -101,6 +129,7 @@ export const rollback = clientCommand({
         status.versions.some((one) => one.name === name)
           ? findFailedVersion(status, name)
           : explainRemoval(status, name),
+      notes: (status) => [...describeWait(status), ...(status.lastRecall?.warning ? [status.lastRecall.warning] : [])],
       done: `${name} serves all users again`,
     });
   },

@@ -25,6 +25,7 @@ import { removeSockets } from '../run-directory/run-directory.ts';
 import { type ClusterContext, copiesOf, isEnding } from './context.ts';
 import { deathReportMs } from './death-reports.ts';
 import { countCrash } from './deploys/rollout-steps.ts';
+import { advanceStopFirst } from './deploys/rollout-stop-first.ts';
 import { onNodeDown } from './operations.ts';
 import { stepMembership } from './view-change.ts';
 import type { PublishedView, ViewEffect } from './view-loop.ts';
@@ -80,11 +81,15 @@ function settleEnd(cluster: ClusterContext, worker: WorkerProcess, status: ExitS
   removeSocketsOf(cluster, observed.death);
   workers.detach(worker);
   onNodeDown(cluster, slot, worker);
+  // Before the node starts again: the next worker may be of another version.
+  advanceStopFirst(cluster);
   workers.advance();
   if ((worker.leaving && worker.downMs === 0) || !desired.wants(slot.id)) {
     slot.reason = null;
     if (desired.wants(slot.id)) workers.start(slot);
   } else restartNode(cluster, slot, worker, explainFailure(cluster, worker, observed));
+  // Again, now that a failed start has its reason.
+  advanceStopFirst(cluster);
 }
 
 /** A start script that has put its server into the background would do so again, and each of these servers would want the port. */

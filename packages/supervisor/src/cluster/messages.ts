@@ -6,6 +6,7 @@ import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
 import type { NodeSlot } from '../processes/slot.ts';
 import type { ClusterContext } from './context.ts';
+import { advanceStopFirst } from './deploys/rollout-stop-first.ts';
 import { onActivity, onServing } from './idle.ts';
 import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
@@ -89,6 +90,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.askedPort = message.askedPort ?? null;
       worker.startInstance = message.startInstance ?? null;
       joinWorker(cluster, worker);
+      advanceStopFirst(cluster);
       return;
     case 'closed':
       replaceClosedWorker(cluster, worker);
@@ -99,6 +101,8 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       return;
     case 'refusing':
       cluster.refusing = formatAddress({ id: node, incarnation });
+      if (cluster.desired.now.rollout?.kind === 'stop-first')
+        cluster.deploys.beginWait(performance.now() - (message.heldMs ?? 0));
       welcomeBalancers(cluster);
       return;
     case 'replaced':

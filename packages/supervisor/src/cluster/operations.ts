@@ -7,6 +7,7 @@ import { retireLogs } from '../session-log/log-folder.ts';
 import { type DesiredState, freeNodes, nodesOf, type RestartRequest } from '../settings/desired-state.ts';
 import { recordAppFile, writeOptions } from '../settings/recorded-options.ts';
 import { resolveLink } from '../settings/releases.ts';
+import { isOneStep } from '../settings/rollout.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { dismissWorker, reportOperation, stepMembership } from './view-change.ts';
 import { welcomeBalancers } from './welcome.ts';
@@ -149,8 +150,8 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
     } else if (slot.incarnation === incarnation) {
       const { worker } = slot;
       if (worker === null || worker.readyAt === null || workers.all.some(({ isRestarting }) => isRestarting)) break;
-      // Only one of the two nodes of a changeover may serve, so neither can take the users of the other.
-      if (desired.now.rollout?.kind === 'changeover') break;
+      // The rollout of a single node decides alone which process serves.
+      if (isOneStep(desired.now.rollout)) break;
       if (cluster.health.isEveryNodeSuspect) {
         // No node could take over, and this one would not notice a request to stop.
         cluster.health.killIfHung(worker);
@@ -189,7 +190,7 @@ function beginRestart(cluster: ClusterContext, worker: WorkerProcess): boolean {
   if (leaveRing(cluster, worker.slot.id)) return true;
   if (worker.hasClosedServer) stopLastClosedWorker(cluster, worker);
   else if (isOnlyNode(cluster, worker) && cluster.views.view !== null)
-    restartOnlyNode(cluster, worker).catch((error: unknown) => {
+    stopOnlyNode(cluster, worker, worker.drainMs ?? cluster.options.drainMs).catch((error: unknown) => {
       worker.isRestarting = false;
       abandonRestarts(cluster, worker.slot.id, ownReason(reasonOf(error)));
     });
@@ -228,13 +229,12 @@ const restartsWithout = ({ desired }: ClusterContext, node: NodeId): DesiredStat
   desired.now.restarts.filter((restart) => restart.node !== node);
 
 /**
- * No other node can take the sessions of the only one, and the app may not run twice: so its restart is a full stop of the nodes alone.
+ * No other node can take the sessions of the only one, and the app may not run twice: so its end is a full stop of the nodes alone.
  * The balancers keep the requests that come until the next process serves. Rejects when the view file cannot be written.
  */
-async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): Promise<void> {
+export async function stopOnlyNode(cluster: ClusterContext, worker: WorkerProcess, drainMs: number): Promise<void> {
   if (worker.leaving) return;
   const { history, views, sessionLog } = cluster;
-  const drainMs = worker.drainMs ?? cluster.options.drainMs;
   const { view } = views;
   const homing = view?.homing;
   // The next process is the first of a new term, as after a full stop: it takes the sessions from the retired logs.

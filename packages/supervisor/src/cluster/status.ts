@@ -17,7 +17,9 @@ import type { VersionFigures } from '../metrics/version-totals.ts';
 import type { BalancerSlot } from '../processes/balancers.ts';
 import { failsToStart, type NodeSlot } from '../processes/slot.ts';
 import type { SessionLogStatus } from '../session-log/log-watch.ts';
+import type { StopFirstRollout } from '../settings/desired-state.ts';
 import { fileOf } from '../settings/releases.ts';
+import { isOneStep } from '../settings/rollout.ts';
 import type { PoolStatus } from '../upstreams/pool-status.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
 import type { MoveProgress } from './move-tracker.ts';
@@ -41,7 +43,9 @@ export interface Status {
   /** The rollout in progress, or null. */
   readonly rollout: RolloutStatus | null;
   /** The last rollback since this supervisor began, or null. */
-  readonly lastRecall: { readonly version: string; readonly why: string } | null;
+  readonly lastRecall: { readonly version: string; readonly why: string; readonly warning?: string } | null;
+  /** The longest time for which the last deploy of a single node, or its rollback, has made requests wait; absent if it has not. */
+  readonly deployWaitMs?: number;
   /** Number of users pinned to a node or a version. */
   readonly exceptions: number;
   /** Nodes that `limpet restart` has yet to restart, in order. */
@@ -105,6 +109,8 @@ interface RolloutStatus {
   readonly moved: number;
   /** Present if a single node is replaced, so that all users move at once. */
   readonly isOneStep?: true;
+  /** Present if that node's worker ends before the next one starts. */
+  readonly stage?: StopFirstRollout['stage'];
 }
 
 interface BalancerStatus {
@@ -230,10 +236,10 @@ function headroomOf(nodes: readonly NodeStatus[], pairs: readonly Pair[]): reado
 }
 
 function describeVersions(
-  { desired, versionTotals, deploys: { lastRecall }, overrides: { all: overrides } }: ClusterContext,
+  { desired, versionTotals, deploys: { lastRecall, waitedMs }, overrides: { all: overrides } }: ClusterContext,
   nodes: readonly NodeStatus[],
   audience: Audience,
-): Pick<Status, 'versions' | 'rollout' | 'lastRecall' | 'exceptions'> {
+): Pick<Status, 'versions' | 'rollout' | 'lastRecall' | 'deployWaitMs' | 'exceptions'> {
   const { versions: all, rollout } = desired.now;
   const sessionsOf = (name: string): number =>
     nodes.reduce((sum, node) => sum + (node.version === name ? node.sessions.primary : 0), 0);
@@ -250,9 +256,15 @@ function describeVersions(
       from: rollout.from,
       to: rollout.to,
       moved: Math.round(100 * rollout.part),
-      ...(rollout.kind === 'changeover' && { isOneStep: true }),
+      ...(isOneStep(rollout) && { isOneStep: true }),
+      ...(rollout.kind === 'stop-first' && { stage: rollout.stage }),
     },
-    lastRecall: lastRecall && { version: lastRecall.version, why: lastRecall.why[audience] },
+    lastRecall: lastRecall && {
+      version: lastRecall.version,
+      why: lastRecall.why[audience],
+      ...(lastRecall.warning !== undefined && { warning: lastRecall.warning }),
+    },
+    ...(waitedMs !== null && { deployWaitMs: waitedMs }),
     exceptions: overrides.length,
   };
 }

@@ -99,6 +99,7 @@ export async function abandonCluster(cluster: ClusterContext): Promise<void> {
 
 function stopTimers(cluster: ClusterContext): void {
   cluster.stopTasks();
+  cluster.deploys.endTrial();
   cluster.upstreams.close();
   cluster.workers.stopStarting();
   cluster.balancers.stopStarting();

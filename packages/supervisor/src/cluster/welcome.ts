@@ -36,8 +36,10 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
 }
 
 /** Twice the longest start, because waiting clients slow the next one. Before any start is known, as long as one may take. */
-function planStartWait({ options, longestStartMs }: ClusterContext): number {
+function planStartWait({ options, longestStartMs, desired }: ClusterContext): number {
   if (options.hasDeadline) return 0;
+  // Nothing is known of a new version's start. It may use up its ready timeout twice, and then the old version has to start.
+  if (desired.now.rollout?.kind === 'stop-first') return options.ownEndMs + 3 * options.readyTimeoutMs;
   return Math.min(options.readyTimeoutMs, Math.ceil(2 * (longestStartMs ?? Number.POSITIVE_INFINITY)));
 }
 

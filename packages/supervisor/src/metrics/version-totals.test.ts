@@ -76,3 +76,17 @@ test('reads the first report of an inherited balancer whose release lacks the ne
   look('v2', 0);
   expect(totals.of('v1').requests).toBe(2);
 });
+
+test.each([
+  [{ requests: 3, errors: 3 }, 5, 'all its 3 requests have failed'],
+  [{ requests: 1, errors: 1 }, 5, 'its only request has failed'],
+  [{ requests: 3, errors: 2 }, 5, null],
+  [{ requests: 0, errors: 0 }, 5, null],
+  [{ requests: 3, errors: 3 }, 100, null],
+])('has this doubt about a version with %j, of which %d %% may fail: %s', (counts, errorsMax, doubt) => {
+  const { totals, counted, look } = totalsOf();
+  counted.n2 = counts;
+  look('v2', 0);
+  look('v2', 60_000);
+  expect(totals.doubtOf({ name: 'v2', errorsMax })).toBe(doubt);
+});

@@ -18,7 +18,7 @@ interface SampledNode {
 }
 
 /** A version's error rate is judged over this time, and only with at least `requestsMin` requests. */
-export const errorWindowMs = 10_000;
+const errorWindowMs = 10_000;
 const requestsMin = 20;
 
 const nothing: VersionCounters = { requests: 0, errors: 0, buckets: [] };
@@ -83,6 +83,13 @@ export class VersionTotals {
     const { requests, errors } = minus(last.total, first.total);
     if (requests < requestsMin || (100 * errors) / requests <= errorsMax) return null;
     return `${errors} of its last ${requests} requests failed, more than ${errorsMax} %`;
+  }
+
+  /** Says so if the version has failed every request so far, however few. Null otherwise, or if any share of errors is allowed. */
+  doubtOf({ name, errorsMax }: { readonly name: string; readonly errorsMax: number | null }): string | null {
+    const { requests, errors } = this.#totals.get(name) ?? nothing;
+    if (errorsMax === null || errorsMax >= 100 || requests === 0 || errors < requests) return null;
+    return requests === 1 ? 'its only request has failed' : `all its ${requests} requests have failed`;
   }
 
   forget(name: string): void {

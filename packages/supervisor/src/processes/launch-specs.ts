@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { headBytesCeiling, nodeIndexOf, release } from '@limpet/core';
+import { headBytesCeiling, type NodeId, nodeIndexOf, release } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
 import { runVariableName } from '../run-directory/find-orphans.ts';
 import type { AppVersion } from '../settings/desired-state.ts';
-import { ownFile, programOf } from '../settings/releases.ts';
+import { ownFile, programOf, type WorkerProgram } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import type { LaunchSpec } from './running-child.ts';
 import type { NodeSlot } from './slot.ts';
@@ -70,13 +70,7 @@ export function workerLaunch(
     argv: [...before, ...nodeArgs, ...after, file, ...args],
     cwd,
     env: {
-      ...inherited(),
-      ...env,
-      LIMPET_NODE: slot.id,
-      LIMPET_APP_VERSION: version.name,
-      // A provisional value for preloaded modules. The app gets the number in a message, before its code runs.
-      NODE_APP_INSTANCE: String(version.nodes.indexOf(slot.id)),
-      PORT: String(publicPort),
+      ...appVariables(env, version, slot.id, publicPort),
       [runVariableName]: runVariable(environment, {
         ...who,
         flags: [...before, ...after],
@@ -88,6 +82,22 @@ export function workerLaunch(
     logFd: slot.output.fd,
   };
 }
+
+/** The environment in which the app runs on this node. `env`: the version's own variables. */
+export const appVariables = (
+  env: WorkerProgram['env'],
+  version: AppVersion,
+  node: NodeId,
+  publicPort: number,
+): NodeJS.ProcessEnv => ({
+  ...inherited(),
+  ...env,
+  LIMPET_NODE: node,
+  LIMPET_APP_VERSION: version.name,
+  // A provisional value for preloaded modules. The app gets the number in a message, before its code runs.
+  NODE_APP_INSTANCE: String(version.nodes.indexOf(node)),
+  PORT: String(publicPort),
+});
 
 /** How a balancer or the holder of the port is started. `PublicPort` gives it the listening socket as its descriptor 3. */
 export function balancerLaunch(

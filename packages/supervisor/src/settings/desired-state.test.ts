@@ -68,6 +68,18 @@ test('ignores a damaged file and impossible values', () => {
   );
 });
 
+test.each([
+  [{ stage: 'stop', isRollback: true }, 'stop-first'],
+  // As earlier releases have stored the deploy of a single node, and its rollback.
+  [{ watchMs: 10_000 }, 'changeover'],
+  [{ watchMs: null }, 'changeover'],
+])('reads a rollout with %j as a %s', (marks, kind) => {
+  const initial = initialDesiredState(1, null);
+  const rollout = { from: 'v1', to: 'v2', overMs: 0, sinceMs: null, part: 0, ...marks };
+  writeFileSync(path(), JSON.stringify({ ...initial, versions: [...initial.versions, v2], rollout }));
+  expect(readDesiredState(path())?.rollout).toEqual({ kind, ...rollout });
+});
+
 test('warns if the file cannot be written, and keeps the state in memory', () => {
   const troubles: string[] = [];
   const totals = new DesiredStateFile(join(folder, 'none', 'wishes.json'), initialDesiredState(1, null), (why) =>

@@ -149,7 +149,7 @@ export interface RestartRequest {
   readonly folder?: string;
 }
 
-export type Rollout = MoveRollout | SwitchRollout | ChangeoverRollout;
+export type Rollout = MoveRollout | SwitchRollout | ChangeoverRollout | StopFirstRollout;
 
 /** Moves the users of the version named `from` to `to`. Afterwards `from` is removed and its nodes are stopped. */
 export interface MoveRollout extends RolloutCourse {
@@ -165,8 +165,21 @@ export interface SwitchRollout extends RolloutCourse {
 /** For a single node: moves all users in one step, so that `from` and `to` never serve together. `part` is 0 before it, and 1 after it. */
 export interface ChangeoverRollout extends RolloutCourse {
   readonly kind: 'changeover';
-  /** How long `to` has to serve before `from` is stopped. Null: this is a rollback, and no other may follow. */
+  /** Null: this is a rollback, and no other may follow. Any number only marks the kind in the file. */
   readonly watchMs: number | null;
+}
+
+const stopFirstStages = ['trial', 'stop', 'start', 'watch'] as const;
+
+/**
+ * For a single node: ends the worker of `from`, and only then gives `to` a node, which makes `part` 1. `overMs` is the time for which `to`
+ * has to serve before `from` is forgotten.
+ */
+export interface StopFirstRollout extends RolloutCourse {
+  readonly kind: 'stop-first';
+  readonly stage: (typeof stopFirstStages)[number];
+  /** No other rollback may follow. */
+  readonly isRollback: boolean;
 }
 
 interface RolloutCourse {
@@ -237,14 +250,26 @@ function weightsOf(value: unknown): Weights {
   );
 }
 
-/** The file has no `kind`: there, `keepMs` marks a switch, and `watchMs` a changeover. */
+/** The file has no `kind`: there, `keepMs` marks a switch, `watchMs` a changeover, and `stage` a stop-first. */
 function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | null {
-  const { from, to, overMs, sinceMs, part, keepMs, watchMs } = Object(value) as {
-    readonly [key in keyof SwitchRollout | keyof ChangeoverRollout]?: unknown;
+  const {
+    from,
+    to,
+    overMs,
+    sinceMs,
+    part,
+    keepMs,
+    watchMs,
+    stage: named,
+    isRollback,
+  } = Object(value) as {
+    readonly [key in keyof SwitchRollout | keyof ChangeoverRollout | keyof StopFirstRollout]?: unknown;
   };
   const isVersion = (name: unknown): name is string => versions.some((version) => version.name === name);
   if (!isVersion(from) || !isVersion(to) || typeof overMs !== 'number' || typeof part !== 'number') return null;
   const course = { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
+  const stage = stopFirstStages.find((one) => one === named);
+  if (stage !== undefined) return { kind: 'stop-first', ...course, stage, isRollback: isRollback === true };
   if (typeof watchMs === 'number' || watchMs === null) return { kind: 'changeover', ...course, watchMs };
   return typeof keepMs === 'number' ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course };
 }

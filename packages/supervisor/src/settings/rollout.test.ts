@@ -1,14 +1,7 @@
 import { fullStepMsMin, nodeIdAt, shiftBuckets, stepMsMax } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from './desired-state.ts';
-import {
-  type ChangeoverFacts,
-  decideChangeover,
-  decideRollout,
-  type MoveFacts,
-  nextVersionSlot,
-  placementRulesOf,
-} from './rollout.ts';
+import { decideChangeover, decideRollout, type MoveFacts, nextVersionSlot, placementRulesOf } from './rollout.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
   kind: 'move',
@@ -22,6 +15,8 @@ const fine: MoveFacts = {
   nowMs: 1_000,
   isTargetReady: true,
   failure: null,
+  doubt: null,
+  hasServed: true,
   isSettled: true,
   isSourceDown: false,
   stepMs: 0,
@@ -38,19 +33,24 @@ const version = (name: string, versionSlot: number): AppVersion => ({
 });
 
 describe('changeover', () => {
-  const facts: ChangeoverFacts = { ...fine, servedMs: null, isSourceReady: true };
-  const decide = (part: number, watchMs: number | null, some: Partial<ChangeoverFacts>): string =>
-    decideChangeover({ ...under(part), kind: 'changeover', watchMs }, true, { ...facts, ...some }).kind;
+  const decide = (part: number, watchMs: number | null, some: Partial<MoveFacts>): string =>
+    decideChangeover({ ...under(part), kind: 'changeover', watchMs }, true, { ...fine, ...some }).kind;
 
-  test('takes its step when the new worker is ready, and stops the old one when the new one has served long enough', () => {
-    expect([decide(0, 100, { isTargetReady: false }), decide(0, 100, {})]).toEqual(['wait', 'go']);
-    expect([null, 99, 100].map((servedMs) => decide(1, 100, { servedMs }))).toEqual(['wait', 'wait', 'leave']);
+  test('takes its step when the new worker is ready, and stops the old one at once', () => {
+    expect([decide(0, 0, { isTargetReady: false }), decide(0, 0, {}), decide(1, 0, {})]).toEqual([
+      'wait',
+      'go',
+      'leave',
+    ]);
   });
 
-  test('goes back only while the old worker can serve, and never from a rollback', () => {
-    const failing = { failure: 'it crashes', servedMs: 1 };
-    expect([decide(0, 100, failing), decide(1, 100, failing)]).toEqual(['back', 'back']);
-    expect(decide(1, 100, { ...failing, isSourceReady: false })).toBe('leave');
+  test('stops an old worker that an earlier release has left on standby', () => {
+    expect(decide(1, 10_000, {})).toBe('leave');
+  });
+
+  test('goes back only before its step, and never from a rollback', () => {
+    const failing = { failure: 'it crashes' };
+    expect([decide(0, 0, failing), decide(1, 0, failing)]).toEqual(['back', 'leave']);
     expect([decide(0, null, failing), decide(1, null, failing)]).toEqual(['go', 'leave']);
   });
 });
@@ -62,6 +62,22 @@ describe('rollout', () => {
     expect(decideRollout(under(0.05), true, { ...fine, nowMs: 1_999 })).toEqual({ kind: 'wait' });
     expect(decideRollout(under(0.05), true, { ...fine, nowMs: 2_000 })).toEqual({ kind: 'go', part: 0.1 });
     expect(decideRollout(under(0.1), true, { ...fine, nowMs: 99_000 })).toEqual({ kind: 'go', part: 1 });
+  });
+
+  test('goes back instead of giving the last users to a version that has failed every request', () => {
+    const doubtful = { ...fine, doubt: 'all have failed' };
+    expect(decideRollout(under(0.05), true, { ...doubtful, nowMs: 2_000 })).toEqual({ kind: 'go', part: 0.1 });
+    expect(decideRollout(under(0.9), true, { ...doubtful, nowMs: 99_000 })).toEqual({
+      kind: 'back',
+      why: 'all have failed',
+    });
+  });
+
+  test('keeps the old nodes a while for a version that has served nobody, and goes back if that fails every request', () => {
+    const decide = (stepMs: number, doubt: string | null, overMs = 20_000): string =>
+      decideRollout({ ...under(1), overMs }, true, { ...fine, hasServed: false, stepMs, doubt }).kind;
+    expect([decide(9_999, null), decide(10_000, null), decide(2_000, null, 2_000)]).toEqual(['wait', 'leave', 'leave']);
+    expect([decide(10_000, 'all have failed'), decide(0, 'all have failed', 0)]).toEqual(['back', 'leave']);
   });
 
   test('waits until the earlier moves are complete', () => {

@@ -6,13 +6,16 @@ import {
   shiftBuckets,
   stepMsMax,
 } from '@limpet/core';
-import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout } from './desired-state.ts';
+import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout, Rollout } from './desired-state.ts';
 import { successorsOf } from './kept-versions.ts';
 
 /** Users move in this many groups, with one view each, so that few sessions move at a time. */
 const groups = 20;
 /** A cluster without spare processors does not make up for lost time: one step moves only the groups of this much of the schedule. */
 const scheduleStepMs = 1_500;
+
+/** How long a version that has got all users at once is watched: the time over which the errors of a version are judged. */
+export const watchMs = 10_000;
 
 export interface RolloutFacts {
   /** Milliseconds since the epoch. */
@@ -28,6 +31,10 @@ export interface RolloutFacts {
 }
 
 export interface MoveFacts extends RolloutFacts {
+  /** Says so if the target version has failed every request so far. */
+  readonly doubt: string | null;
+  /** The target version has served a request without an error. */
+  readonly hasServed: boolean;
   /** The age of the view with the last step; null while that step is not published, or has a slow start. */
   readonly stepMs: number | null;
   /** The cluster is quiet, or the machine has spare processors. */
@@ -51,7 +58,7 @@ export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: Mo
   if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
   if (facts.failure !== null) return { kind: 'back', why: facts.failure };
   if (!facts.isTargetReady || !mayGoOn(rollout, facts)) return { kind: 'wait' };
-  if (rollout.part === 1) return { kind: 'leave' };
+  if (rollout.part === 1) return decideEnd(rollout, facts);
   const { overMs, sinceMs } = rollout;
   if (overMs === 0) return { kind: 'go', part: 1 };
   const due = 1 + Math.floor((groups * (facts.nowMs - (sinceMs ?? facts.nowMs))) / overMs);
@@ -59,7 +66,15 @@ export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: Mo
     ? groups
     : Math.round(rollout.part * groups) + Math.ceil((groups * scheduleStepMs) / overMs);
   const part = Math.min(groups, due, most) / groups;
+  if (part === 1 && facts.doubt !== null) return { kind: 'back', why: facts.doubt };
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
+}
+
+/** Visitors without a session come only with the last group, so the old nodes stay a while for a version that has not served anybody yet. */
+function decideEnd({ overMs }: MoveRollout, { hasServed, doubt, stepMs }: MoveFacts): RolloutStep {
+  if (overMs === 0 || hasServed) return { kind: 'leave' };
+  if ((stepMs ?? 0) < Math.min(overMs, watchMs)) return { kind: 'wait' };
+  return doubt === null ? { kind: 'leave' } : { kind: 'back', why: doubt };
 }
 
 /** Between the first and the last group nothing has to settle: a session moves when its user clicks, and the rest move at the end. */
@@ -69,25 +84,21 @@ function mayGoOn({ part }: MoveRollout, { isSettled, stepMs, hasRoom, isCalm }: 
   return hasRoom ? isSettled || stepMs >= fullStepMsMin : stepMs >= (isCalm ? fullStepMsMin : stepMsMax);
 }
 
-export interface ChangeoverFacts extends Pick<RolloutFacts, 'failure' | 'isSettled' | 'isSourceDown'> {
-  /** The worker that users move to is ready. */
-  readonly isTargetReady: boolean;
-  /** For how long that worker has been the one that serves; null if it does not serve. */
-  readonly servedMs: number | null;
-  /** The old version has a worker that can take the users back. */
-  readonly isSourceReady: boolean;
+/** `hasNodes`: the old version still has nodes in the desired state. */
+export function decideChangeover(
+  rollout: ChangeoverRollout,
+  hasNodes: boolean,
+  facts: Omit<RolloutFacts, 'nowMs'>,
+): RolloutStep {
+  if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
+  if (rollout.part === 1) return { kind: facts.isTargetReady ? 'leave' : 'wait' };
+  if (rollout.watchMs !== null && facts.failure !== null) return { kind: 'back', why: facts.failure };
+  return facts.isTargetReady ? { kind: 'go', part: 1 } : { kind: 'wait' };
 }
 
-/** `hasNodes`: the old version still has nodes in the desired state. */
-export function decideChangeover(rollout: ChangeoverRollout, hasNodes: boolean, facts: ChangeoverFacts): RolloutStep {
-  if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
-  const { part, watchMs } = rollout;
-  const mayGoBack = watchMs !== null && (part === 0 || facts.isSourceReady);
-  if (mayGoBack && facts.failure !== null) return { kind: 'back', why: facts.failure };
-  if (part === 0) return facts.isTargetReady ? { kind: 'go', part: 1 } : { kind: 'wait' };
-  const isOver = facts.servedMs !== null && (!mayGoBack || facts.servedMs >= watchMs);
-  return { kind: isOver ? 'leave' : 'wait' };
-}
+/** Whether the rollout replaces a single node, so that all users move at once. */
+export const isOneStep = (rollout: Rollout | null): boolean =>
+  rollout?.kind === 'changeover' || rollout?.kind === 'stop-first';
 
 /** The nodes that must not serve: in a changeover, those of the new version before the step, and those of the old one after it. */
 export function standbyNodesOf({ versions, rollout }: Pick<DesiredState, 'versions' | 'rollout'>): readonly NodeId[] {

@@ -198,6 +198,8 @@ export class RequestAdmission {
    */
   readonly #locks = new Map<string, AdmissionRequest>();
   #stopping = false;
+  /** When the present `hold` began, or null. */
+  heldSinceMs: number | null = null;
   /** Null unless requests are held back. */
   #waiting: AdmissionRequest[] | null = null;
 
@@ -214,8 +216,10 @@ export class RequestAdmission {
   hold(): () => void {
     const waiting: AdmissionRequest[] = [];
     this.#waiting = waiting;
+    this.heldSinceMs = performance.now();
     return () => {
       this.#waiting = null;
+      this.heldSinceMs = null;
       // One tick for each, so that an exception of the app in one request does not leave the others waiting.
       for (const admission of waiting) process.nextTick(() => admission.isGone() || this.admit(admission));
     };

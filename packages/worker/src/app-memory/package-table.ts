@@ -7,9 +7,7 @@ const always = (text: string): MemoryFinding => ({ text, withOneNode: true });
 const orOneNode = (harm: string, remedy: string): MemoryFinding =>
   several(`${harm}. ${remedy}, or start with --nodes 1`);
 
-/** The new worker of a deploy reads the file while the old one still writes it, also with one node. */
-export const dataFileRemedy =
-  'Use a database such as SQLite, or update the app with limpet restart instead of deploy, and start with --nodes 1';
+export const dataFileRemedy = 'Use a database such as SQLite, or start with --nodes 1';
 
 const limiter = orOneNode(
   'each node counts alone, so a client gets the limit once at each, and that many more attempts to guess a password',
@@ -23,7 +21,7 @@ const scheduler = orOneNode(
   'each node runs the jobs, so a mail or a payment goes out once from each',
   'Run them only if NODE_APP_INSTANCE is 0 (on several machines, with claimJob())',
 );
-const dataFile = always(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
+const dataFile = several(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
 const ofUsers = (finding: MemoryFinding): MemoryFinding => ({ ...finding, isUserData: true });
 const records = ofUsers(
   orOneNode('each node has its own records, so users miss what was saved at another', 'Use a database'),

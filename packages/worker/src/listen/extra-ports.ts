@@ -78,17 +78,29 @@ export class ExtraPorts {
   close(): void {
     for (const port of this.#open) port.close();
   }
+
+  /** Tries at once to bind the ports that this node does not have. */
+  open(): void {
+    for (const port of this.#open) port.open();
+  }
+
+  /** Closes the connections to these ports, so that their clients reconnect to the node that serves now. */
+  endConnections(): void {
+    for (const port of this.#open) for (const socket of port.connections) socket.destroySoon();
+  }
 }
 
 class ExtraPort {
+  readonly connections = new Set<Socket>();
   readonly #server: Server;
   readonly #address: ExtraPortAddress;
   readonly #accept: (socket: Socket) => void;
   readonly #options: ExtraPortOptions;
   readonly #mark: PortMarker;
+  /** Set while the port is being bound, and while this node has it. */
   #feeder: Server | null = null;
+  #retry: NodeJS.Timeout | undefined;
   #tries = 0;
-  #isClosed = false;
 
   constructor(server: Server, address: ExtraPortAddress, accept: (socket: Socket) => void, options: ExtraPortOptions) {
     this.#server = server;
@@ -96,22 +108,30 @@ class ExtraPort {
     this.#accept = accept;
     this.#options = options;
     this.#mark = new PortMarker(options.sockets, `port-${address.port}`);
-    this.#try();
+    this.open();
   }
 
   close(): void {
-    this.#isClosed = true;
+    clearTimeout(this.#retry);
     this.#feeder?.close();
+    this.#feeder = null;
   }
 
-  #try(): void {
-    if (this.#isClosed) return;
+  open(): void {
+    if (this.#feeder !== null) return;
+    clearTimeout(this.#retry);
     this.#tries += 1;
     const { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay } = this.#server as AcceptOptions;
     const options = { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay };
-    const feeder = new Server(options as object, (socket) => this.#accept(socket));
+    const feeder = new Server(options as object, (socket) => {
+      this.connections.add(socket.once('close', () => this.connections.delete(socket)));
+      this.#accept(socket);
+    });
     this.#feeder = feeder;
-    feeder.on('error', (error: NodeJS.ErrnoException) => this.#failed(error.code ?? error.message));
+    feeder.on(
+      'error',
+      (error: NodeJS.ErrnoException) => this.#feeder === feeder && this.#failed(error.code ?? error.message),
+    );
     const { port, host } = this.#address;
     Reflect.apply(nativeListen, feeder, [{ port, ...(host !== null && { host }) }, () => this.#opened()]);
     // Only the app's own server decides whether the process stays alive.
@@ -132,7 +152,9 @@ class ExtraPort {
     if ((!isTaken || this.#tries === 2) && !this.#mark.isThere) {
       this.#report(isTaken ? 'another program has it' : code);
     }
-    if (isTaken) setTimeout(() => this.#try(), retryMs).unref();
+    if (!isTaken) return;
+    this.#feeder = null;
+    this.#retry = setTimeout(() => this.open(), retryMs).unref();
   }
 
   #report(why: string): void {

@@ -6,6 +6,8 @@ import { settlePins } from '../../settings/kept-versions.ts';
 interface Recall {
   readonly version: string;
   readonly why: Reason;
+  /** What the operator has to know about the version that serves again. */
+  readonly warning?: string;
 }
 
 /** What a supervisor remembers of deploys besides the desired state. It is not stored. */
@@ -14,6 +16,9 @@ export class DeployState {
   awaitsStandby = false;
   #crashes = 0;
   #lastRecall: Recall | null = null;
+  #trial: AbortController | null = null;
+  #waitingSinceMs: number | null = null;
+  #waitedMs: number | null = null;
 
   /** Crashes of the new version's nodes since the rollout began. */
   get crashes(): number {
@@ -25,6 +30,46 @@ export class DeployState {
     return this.#lastRecall;
   }
 
+  get isTrying(): boolean {
+    return this.#trial !== null;
+  }
+
+  /** The longest time for which the last deploy, or its rollback, has made requests wait; null if it has not. */
+  get waitedMs(): number | null {
+    return this.#waitedMs;
+  }
+
+  /** The signal is aborted by `endTrial`. */
+  beginTrial(): AbortSignal {
+    this.#trial = new AbortController();
+    return this.#trial.signal;
+  }
+
+  endTrial(): void {
+    this.#trial?.abort();
+    this.#trial = null;
+  }
+
+  /** Requests wait from this moment on, unless they do already. */
+  beginWait(sinceMs: number): void {
+    this.#waitingSinceMs ??= sinceMs;
+  }
+
+  /** Returns for how long requests have waited, or null if they have not. */
+  endWait(nowMs: number): number | null {
+    if (this.#waitingSinceMs === null) return null;
+    const waitedMs = Math.round(nowMs - this.#waitingSinceMs);
+    this.#waitingSinceMs = null;
+    this.#waitedMs = Math.max(this.#waitedMs ?? 0, waitedMs);
+    return waitedMs;
+  }
+
+  /** Call when a deploy begins. */
+  forgetWaits(): void {
+    this.#waitingSinceMs = null;
+    this.#waitedMs = null;
+  }
+
   countCrash(): void {
     this.#crashes += 1;
   }
@@ -33,8 +78,8 @@ export class DeployState {
     this.#crashes = 0;
   }
 
-  recordRecall(version: string, why: Reason): void {
-    this.#lastRecall = { version, why };
+  recordRecall(recall: Recall): void {
+    this.#lastRecall = recall;
   }
 
   /** Call when a new version gets this name. */

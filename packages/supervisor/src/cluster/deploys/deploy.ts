@@ -1,20 +1,20 @@
 import { firstCanarySlot, isVersionName } from '@limpet/core';
 import { badCommand, ownReason } from '../../base/events.ts';
-import { errorWindowMs } from '../../metrics/version-totals.ts';
-import { type AppProgram, type AppVersion, freeNodes, nodesOf, versionsMax } from '../../settings/desired-state.ts';
+import { type AppProgram, type AppVersion, nodesOf, type Rollout, versionsMax } from '../../settings/desired-state.ts';
 import { releaseVersionSlot } from '../../settings/kept-versions.ts';
-import { nextVersionSlot } from '../../settings/rollout.ts';
+import { nextVersionSlot, watchMs } from '../../settings/rollout.ts';
 import type { ClusterContext } from '../context.ts';
 import { assertApp, clusterNodesMax, markAppApplied, setNodes } from '../operations.ts';
 import { publishPlacement } from '../placement.ts';
 import { welcomeBalancers } from '../welcome.ts';
 import { advanceChangeover, recallChangeover } from './rollout-changeover.ts';
 import { advanceMove, rollBack } from './rollout-move.ts';
-import { assertNoRollout, beginRollout, changeShare, findFailure, report } from './rollout-steps.ts';
+import { assertNoRollout, beginRollout, changeShare, findFailure, nextNodes, report } from './rollout-steps.ts';
+import { advanceStopFirst, mayShareFiles, recallStopFirst } from './rollout-stop-first.ts';
 import { advanceKept, advanceSwitch, endKept } from './rollout-switch.ts';
 
-// The commands for versions of the app side by side. `deploy` only starts the new nodes and records a rollout. A timer then calls
-// `advanceVersions`, which takes the next step in rollout-move.ts, rollout-switch.ts or rollout-changeover.ts.
+// The commands for versions of the app side by side. `deploy` only adds the new version and records a rollout. A timer then calls
+// `advanceVersions`, which takes the next step in the file of the rollout's kind.
 
 /** A version to be started beside those that run. */
 export interface NewVersion extends Pick<AppVersion, 'errorsMax'> {
@@ -32,29 +32,44 @@ export interface DeployTimes {
   readonly keepMs: number;
 }
 
-/** A version that has been started. `warning`: for the operator. */
-export type StartedVersion = AppVersion & { readonly warning?: string };
+/** A version that has been started. `warning` and `note` are for the operator. */
+export type StartedVersion = AppVersion & { readonly warning?: string; readonly note?: string };
 
-/** How long the old worker of a single node stays on standby: the time over which the errors of a version are judged. */
-const watchMs = errorWindowMs;
+const changeoverNote =
+  'with --over 0s, the new process starts while the old one still serves. If the app reads its data from files at its start, it loses what the old process saves after that. Deploy such an app without --over';
 
 /** Starts a version, and has all users of the main one move to it: in steps, at their next page load, or with one node in one step. */
 export function deploy(cluster: ClusterContext, fresh: NewVersion, times: DeployTimes): StartedVersion {
   const { overMs, isOverDefault, keepMs } = times;
   assertNoRollout(cluster);
-  const version = startVersion(cluster, fresh, 0, false);
-  const { name: from } = cluster.desired.main;
-  const isSingle = hasOneNode(cluster) && version.nodes.length === 1;
-  const course = { from, to: version.name, overMs, sinceMs: null, part: 0 };
-  const isOneStep = isSingle && keepMs === 0 && (isOverDefault || overMs === 0);
-  if (isOneStep)
-    beginRollout(cluster, { kind: 'changeover', ...course, overMs: 0, watchMs: isOverDefault ? watchMs : 0 });
-  else beginRollout(cluster, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
+  const { main, now } = cluster.desired;
+  const isSingle = hasOneNode(cluster) && (fresh.nodes ?? main.nodes.length) === 1;
+  const isPlain = isSingle && keepMs === 0 && isOverDefault;
+  const beside = now.versions.slice(1).find(({ nodes }) => nodes.some((node) => cluster.desired.wants(node)));
+  const version = planVersion(cluster, fresh, 0, false);
+  const course = { from: main.name, to: version.name, overMs: isPlain ? watchMs : overMs, sinceMs: null, part: 0 };
+  cluster.deploys.forgetWaits();
   markAppApplied(cluster);
-  report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
-  if (!isSingle || isOneStep) return version;
-  const remedy = keepMs > 0 ? 'deploy with --keep-old 0s and without --over' : 'deploy without --over';
-  return warnOfTwoProcesses(cluster, version, keepMs > 0 ? '--keep-old' : '--over', remedy);
+  if (isPlain && beside === undefined) {
+    // Only where the old version could not start again is it worth running the app's start twice.
+    const needsTrial = mayShareFiles(cluster, main, version) || cluster.options.envFile.length > 0;
+    const stage = needsTrial ? 'trial' : 'stop';
+    addVersion(cluster, { ...version, nodes: [] }, { kind: 'stop-first', ...course, stage, isRollback: false });
+    report(cluster, `${version.name} will start on ${version.nodes.join(' ')} when ${main.name} has ended`);
+    advanceStopFirst(cluster);
+    return version;
+  }
+  const isChangeover = isSingle && keepMs === 0 && course.overMs === 0;
+  if (isChangeover) addVersion(cluster, version, { kind: 'changeover', ...course, watchMs: 0 });
+  else addVersion(cluster, version, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
+  report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${main.name}`);
+  if (!isSingle) return version;
+  if (isChangeover) return { ...version, note: changeoverNote };
+  if (keepMs > 0)
+    return warnOfTwoProcesses(cluster, version, '--keep-old', 'deploy with --keep-old 0s and without --over');
+  return isPlain
+    ? warnOfTwoProcesses(cluster, version, `${beside?.name} running`, `first run limpet canary recall ${beside?.name}`)
+    : warnOfTwoProcesses(cluster, version, '--over', 'deploy without --over');
 }
 
 const hasOneNode = ({ desired }: ClusterContext): boolean =>
@@ -66,20 +81,22 @@ function warnOfTwoProcesses(
   cause: string,
   remedy: string,
 ): StartedVersion {
-  const warning = `with ${cause}, two processes will serve at once, each with its own memory, so one may overwrite what users have changed in the other. If the app needs a single process, ${remedy}, or use limpet restart instead`;
+  const warning = `with ${cause}, two processes will serve at once, each with its own memory, so one may overwrite what users have changed in the other. If the app needs a single process, ${remedy}`;
   cluster.warn(warning);
   return { ...version, warning };
 }
 
 /** Starts a version that gets `share` percent of the new users. */
 export function startCanary(cluster: ClusterContext, fresh: NewVersion, share: number): StartedVersion {
-  const version = startVersion(cluster, fresh, share, true);
+  const version = planVersion(cluster, fresh, share, true);
+  addVersion(cluster, version, null);
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
   welcomeBalancers(cluster);
   return hasOneNode(cluster) ? warnOfTwoProcesses(cluster, version, 'a canary', 'use limpet deploy') : version;
 }
 
-function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number, isCanary: boolean): AppVersion {
+/** Throws LIMPET_BAD_COMMAND if the version cannot be added. Changes nothing. */
+function planVersion(cluster: ClusterContext, fresh: NewVersion, share: number, isCanary: boolean): AppVersion {
   assertApp(cluster, 'start beside it');
   const { versions, lastArm } = cluster.desired.now;
   const number = Math.max(...versions.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
@@ -94,16 +111,13 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number,
     throw badCommand(`cannot start ${count} nodes: a version needs at least one, and a cluster has at most 256`);
   }
   assertShare(cluster, name, share);
-  cluster.deploys.forgetRecall(name);
-  cluster.desired.change({ withdrawn: undefined });
-  // A stopping node keeps its name until it has ended.
-  const nodes = freeNodes([...taken, ...cluster.workers.slots.map(({ id }) => id)], count);
+  const nodes = nextNodes(cluster, count);
   const isPreferred = (one: number): boolean => cluster.sessionLog !== null || one >= firstCanarySlot === isCanary;
   // Each half rotates by itself, or every deploy after a canary would get version slot 0.
   const last = cluster.sessionLog === null ? (lastArm % firstCanarySlot) + (isCanary ? firstCanarySlot : 0) : lastArm;
   const versionSlot = nextVersionSlot(versions, last, versionsMax, isPreferred);
   const { program, errorsMax } = fresh;
-  const version = {
+  return {
     name,
     arm: versionSlot,
     program,
@@ -112,13 +126,19 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number,
     errorsMax,
     ...(program.release && { folder: program.release.folder }),
   };
-  const [main, ...others] = versions;
+}
+
+/** Starts the version's nodes, and begins the rollout to it if there is one. */
+function addVersion(cluster: ClusterContext, version: AppVersion, rollout: Rollout | null): void {
+  const [main, ...others] = cluster.desired.now.versions;
+  cluster.deploys.forgetRecall(version.name);
   setNodes(cluster, {
-    versions: [main, ...others.map((one) => releaseVersionSlot(one, versionSlot)), version],
-    lastArm: versionSlot,
+    versions: [main, ...others.map((one) => releaseVersionSlot(one, version.arm)), version],
+    lastArm: version.arm,
+    withdrawn: undefined,
   });
   publishPlacement(cluster);
-  return version;
+  if (rollout !== null) beginRollout(cluster, rollout);
 }
 
 /** Rolls back an unhealthy version, and takes the next step of the rollout. */
@@ -136,11 +156,12 @@ export function advanceVersions(cluster: ClusterContext): void {
   if (rollout?.kind === 'switch') advanceSwitch(cluster, rollout);
   else if (rollout?.kind === 'move') advanceMove(cluster, rollout);
   else if (rollout?.kind === 'changeover') advanceChangeover(cluster, rollout);
+  else advanceStopFirst(cluster);
 }
 
 /** Sends all users of a version back to the main one; then its nodes end. */
 export function recallVersion(cluster: ClusterContext, name: string): void {
-  if (recallChangeover(cluster, name) !== null) return;
+  if ((recallStopFirst(cluster, name) ?? recallChangeover(cluster, name)) !== null) return;
   const version = sideVersion(cluster, name);
   if (version.kept === undefined) rollBack(cluster, version, ownReason('as requested'));
   else if (version.nodes.length > 0) endKept(cluster, version, 'it is recalled');

@@ -15,26 +15,19 @@ import {
   removeSource,
   report,
   reportRecall,
-  rollbackGraceMs,
   stopSource,
 } from './rollout-steps.ts';
 
-// A rollout of the kind `changeover` replaces a single node in one step. The old worker then stays on standby for a rollback, which is a
-// changeover in the other direction.
+// A rollout of the kind `changeover` (`--over 0s` with one node) starts the new worker beside the old one, and swaps them in one view.
 
 export function advanceChangeover(cluster: ClusterContext, rollout: ChangeoverRollout): void {
   const { desired, views, workers } = cluster;
   const from = desired.versionNamed(rollout.from);
   const to = desired.versionNamed(rollout.to);
   const failure = findFailure(cluster, to);
-  const serving = readyWorkersOf(cluster, to).find(({ slot }) => views.ring.includes(slot.id));
-  // A worker that has replaced a crashed one has the whole time to pass.
-  const watchedMs = Math.min(Date.now() - (rollout.sinceMs ?? 0), performance.now() - (serving?.readyAt ?? 0));
   const step = decideChangeover(rollout, from.nodes.length > 0, {
     failure: failure?.text ?? null,
     isTargetReady: readyWorkersOf(cluster, to).length > 0,
-    servedMs: serving === undefined ? null : watchedMs,
-    isSourceReady: readyWorkersOf(cluster, from).length > 0,
     isSourceDown: !workers.slots.some(({ version }) => version.name === from.name),
     isSettled: views.settled,
   });
@@ -44,9 +37,7 @@ export function advanceChangeover(cluster: ClusterContext, rollout: ChangeoverRo
     case 'go':
       // A worker that hangs could neither stand by nor hand its sessions over.
       for (const worker of readyWorkersOf(cluster, from)) cluster.health.killIfHung(worker);
-      afterStandby(cluster, from, rollout.watchMs === null ? rollbackGraceMs(cluster) : cluster.options.drainMs, () =>
-        changeOver(cluster, rollout),
-      );
+      afterStandby(cluster, from, cluster.options.drainMs, () => changeOver(cluster, rollout));
       return;
     case 'leave':
       stopSource(cluster, from);
@@ -78,23 +69,24 @@ function changeOver(cluster: ClusterContext, rollout: ChangeoverRollout): boolea
   promote(cluster, desired.versionNamed(rollout.from), to);
   publishStandby(cluster);
   report(cluster, `all users have changed over from ${rollout.from} to ${rollout.to}`);
+  stopSource(cluster, desired.versionNamed(rollout.from));
   return true;
 }
 
-/** Before the step, the old version still has all users, so the way back is complete at once. */
-export function reverseChangeover(cluster: ClusterContext, { from, to, part }: ChangeoverRollout, why: Reason): void {
+/** The old version still has all users, so the way back is complete at once. */
+function reverseChangeover(cluster: ClusterContext, { from, to }: ChangeoverRollout, why: Reason): void {
   recordRecall(cluster, cluster.desired.versionNamed(to), why);
-  const course = { from: to, to: from, overMs: 0, sinceMs: null, part: 1 - part };
+  const course = { from: to, to: from, overMs: 0, sinceMs: null, part: 1 };
   beginRollout(cluster, { kind: 'changeover', ...course, watchMs: null });
   welcomeBalancers(cluster);
   reportRecall(cluster, to, why, from);
 }
 
-/** Rolls back a changeover to this version, if its old worker has not been stopped yet. Returns the old version's name, or null. */
+/** Rolls back a changeover to this version, if it has not taken its step yet. Returns the old version's name, or null. */
 export function recallChangeover(cluster: ClusterContext, name: string): string | null {
   const { rollout } = cluster.desired.now;
-  if (rollout?.kind !== 'changeover' || rollout.to !== name || rollout.watchMs === null) return null;
-  if (cluster.desired.versionNamed(rollout.from).nodes.length === 0) return null;
+  if (rollout?.kind !== 'changeover' || rollout.to !== name || rollout.watchMs === null || rollout.part === 1)
+    return null;
   reverseChangeover(cluster, rollout, ownReason('as requested'));
   return rollout.from;
 }

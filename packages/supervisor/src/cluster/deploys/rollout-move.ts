@@ -1,7 +1,7 @@
 import { type NodeId, spareForStart, stepMsMax, unreachable } from '@limpet/core';
 import { ownReason, type Reason } from '../../base/events.ts';
 import type { AppVersion, MoveRollout } from '../../settings/desired-state.ts';
-import { decideRollout } from '../../settings/rollout.ts';
+import { decideRollout, isOneStep } from '../../settings/rollout.ts';
 import type { ClusterContext } from '../context.ts';
 import { isPlacementPublished, publishPlacement } from '../placement.ts';
 import {
@@ -19,10 +19,13 @@ import {
 // A rollout of the kind `move`: users go to another version in steps. Its rollback is a move in the other direction.
 
 export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void {
-  const { desired, views, workers, environment } = cluster;
+  const { desired, views, workers, environment, versionTotals } = cluster;
   const from = desired.versionNamed(rollout.from);
   const to = desired.versionNamed(rollout.to);
   const failure = findFailure(cluster, to);
+  const { requests, errors } = versionTotals.of(to.name);
+  // A deploy can be undone for as long as the old nodes run, although its version is the main one by then.
+  const lateFailure = rollout.overMs > 0 ? versionTotals.failureOf(to) : null;
   const wanted = to.nodes.filter((node) => desired.wants(node));
   const isInRing = (node: NodeId): boolean => views.ring.includes(node);
   const isPublished = isPlacementPublished(cluster);
@@ -31,7 +34,9 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
     nowMs: Date.now(),
     // A rollback needs only one node of the main version. A rollout needs all nodes of the new one.
     isTargetReady: to === desired.main ? wanted.some(isInRing) : wanted.every(isInRing),
-    failure: failure?.text ?? null,
+    failure: failure?.text ?? lateFailure,
+    doubt: versionTotals.doubtOf(to),
+    hasServed: requests > errors,
     isSettled: views.settled && isPublished,
     stepMs: isPublished && views.view?.slowStart === undefined ? views.placedForMs : null,
     hasRoom,
@@ -55,6 +60,7 @@ export function advanceMove(cluster: ClusterContext, rollout: MoveRollout): void
       removeSource(cluster, rollout);
       return;
     case 'back':
+      if (to === desired.main) promote(cluster, to, from);
       rollBack(cluster, to, failure ?? ownReason(step.why));
       return;
     default:
@@ -70,7 +76,7 @@ export function rollBack(cluster: ClusterContext, version: AppVersion, why: Reas
   const { name: main } = cluster.desired.main;
   // The target of the running rollout can be recalled at any stage.
   const { rollout } = cluster.desired.now;
-  if (rollout?.to !== version.name || rollout.kind === 'changeover') assertNoRollout(cluster);
+  if (rollout?.to !== version.name || isOneStep(rollout)) assertNoRollout(cluster);
   changeShare(cluster, version, 0);
   recordRecall(cluster, version, why);
   beginRollout(cluster, { kind: 'move', from: version.name, to: main, overMs: 0, sinceMs: null, part: 0 });

@@ -1,7 +1,7 @@
 import type { NodeId } from '@limpet/core';
 import { badCommand, because, ownReason, type Reason } from '../../base/events.ts';
 import { failsToStart } from '../../processes/slot.ts';
-import type { AppVersion, Rollout } from '../../settings/desired-state.ts';
+import { type AppVersion, freeNodes, nodesOf, type Rollout } from '../../settings/desired-state.ts';
 import { type ClusterContext, isEnding } from '../context.ts';
 import { setNodes } from '../operations.ts';
 import { publishPlacement, publishStandby } from '../placement.ts';
@@ -55,6 +55,16 @@ export function findFailure(cluster: ClusterContext, version: AppVersion): Reaso
   const failure = cluster.versionTotals.failureOf(version);
   return failure === null ? null : ownReason(failure);
 }
+
+/** Why a rollout must not end with this version, although it has had too few requests for `findFailure`. Null if it may. */
+export function findDoubt({ versionTotals }: ClusterContext, version: AppVersion): Reason | null {
+  const doubt = versionTotals.doubtOf(version);
+  return doubt === null ? null : ownReason(doubt);
+}
+
+/** Names that no node has. A stopping node keeps its name until it has ended. */
+export const nextNodes = ({ desired, workers }: ClusterContext, count: number): readonly NodeId[] =>
+  freeNodes([...nodesOf(desired.now), ...workers.slots.map(({ id }) => id)], count);
 
 /**
  * Has the version's serving workers end their requests and close their sockets, and then calls `next`. They hold new requests back until
@@ -124,8 +134,13 @@ export function removeVersion(cluster: ClusterContext, name: string): void {
   publishVersions(cluster);
 }
 
-export function recordRecall(cluster: ClusterContext, { name, folder }: AppVersion, why: Reason): void {
-  cluster.deploys.recordRecall(name, why);
+export function recordRecall(
+  cluster: ClusterContext,
+  { name, folder }: AppVersion,
+  why: Reason,
+  warning?: string,
+): void {
+  cluster.deploys.recordRecall({ version: name, why, ...(warning !== undefined && { warning }) });
   cluster.desired.change({ withdrawn: folder });
 }
 

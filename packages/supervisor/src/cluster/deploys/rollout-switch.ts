@@ -1,12 +1,6 @@
 import { badCommand, ownReason, type Reason } from '../../base/events.ts';
 import type { NodeSlot } from '../../processes/slot.ts';
-import {
-  type AppVersion,
-  type DesiredState,
-  freeNodes,
-  nodesOf,
-  type SwitchRollout,
-} from '../../settings/desired-state.ts';
+import type { AppVersion, DesiredState, SwitchRollout } from '../../settings/desired-state.ts';
 import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf } from '../../settings/kept-versions.ts';
 import type { ClusterContext } from '../context.ts';
 import { setNodes } from '../operations.ts';
@@ -17,7 +11,9 @@ import {
   afterStandby,
   assertNoRollout,
   endRollout,
+  findDoubt,
   findFailure,
+  nextNodes,
   publishVersions,
   recordRecall,
   removeVersion,
@@ -25,6 +21,7 @@ import {
   reportRecall,
   rollbackGraceMs,
 } from './rollout-steps.ts';
+import { recallStopFirst } from './rollout-stop-first.ts';
 
 // A rollout of the kind `switch` (`--keep-old`) moves nobody: it switches the main version, and `advanceKept` ends the old one later.
 
@@ -44,7 +41,9 @@ export function advanceSwitch(cluster: ClusterContext, rollout: SwitchRollout): 
   // After the switch, page loads change the view all the time.
   const isPlaced = rollout.sinceMs === null ? views.settled : views.view?.homing?.main === to.arm;
   const step = decideSwitch(rollout, { nowMs, isReady: isInRing && isPlaced });
-  if (step === 'end') endRollout(cluster);
+  const doubt = step === 'end' ? findDoubt(cluster, to) : null;
+  if (doubt !== null) restoreKept(cluster, doubt);
+  else if (step === 'end') endRollout(cluster);
   if (step !== 'switch') return;
   const versions = keepMain(desired.now.versions, to, nowMs + rollout.keepMs);
   desired.change({ versions, rollout: { ...rollout, sinceMs: nowMs, part: 1 }, isDeployed: true });
@@ -99,7 +98,7 @@ function stopKept(cluster: ClusterContext, versions: DesiredState['versions'], e
 /** Makes the newest kept version the main one again, for all users at once. Returns its name. */
 export function rollBackDeploy(cluster: ClusterContext): string {
   const { rollout } = cluster.desired.now;
-  const restored = rollout && recallChangeover(cluster, rollout.to);
+  const restored = rollout && (recallStopFirst(cluster, rollout.to) ?? recallChangeover(cluster, rollout.to));
   if (restored !== null) return restored;
   if (rollout?.kind !== 'switch' || rollout.to !== cluster.desired.main.name) assertNoRollout(cluster);
   return restoreKept(cluster, ownReason('as requested'));
@@ -126,11 +125,10 @@ function restoreKept(cluster: ClusterContext, why: Reason): string {
 }
 
 function switchBack(cluster: ClusterContext, newest: AppVersion, why: Reason): void {
-  const { desired, workers } = cluster;
+  const { desired } = cluster;
   const [broken, ...others] = desired.now.versions;
   const { kept: _, ...restored } = newest;
-  const taken = [...nodesOf(desired.now), ...workers.slots.map(({ id }) => id)];
-  const nodes = [...newest.nodes, ...freeNodes(taken, Math.max(0, broken.nodes.length - newest.nodes.length))];
+  const nodes = [...newest.nodes, ...nextNodes(cluster, Math.max(0, broken.nodes.length - newest.nodes.length))];
   const ending = { ...broken, nodes: [], kept: { untilMs: Date.now(), arms: [] } };
   endRollout(cluster);
   recordRecall(cluster, broken, why);

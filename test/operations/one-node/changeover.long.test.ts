@@ -1,15 +1,18 @@
+import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client } from '../support/client.ts';
-import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
-import { runLimpet } from '../support/command.ts';
-import { operate } from '../support/operate.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { reservePort } from '../../../packages/session/testing/ports.ts';
+import { Client } from '../../support/client.ts';
+import { type SpawnedCluster, startCluster } from '../../support/cluster.ts';
+import { runLimpet } from '../../support/command.ts';
+import { operate } from '../../support/operate.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../apps/starting/editor.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../../apps/starting/editor.cjs', import.meta.url));
 
 const mark = ({ folder }: SpawnedCluster, file: string): void => writeFileSync(join(folder, file), '');
 const read = ({ folder }: SpawnedCluster, file: string): string => readFileSync(join(folder, file), 'utf8');
@@ -58,7 +61,7 @@ async function use(cluster: SpawnedCluster): Promise<() => Promise<{ lost: strin
   };
 }
 
-describe('a deploy of a single node', () => {
+describe('a deploy of a single node with --over 0s', () => {
   test('waits for a slow POST but not for a download, and the versions never serve together', async () => {
     const cluster = await startCluster({ app, nodes: 1 });
     const end = await use(cluster);
@@ -66,7 +69,7 @@ describe('a deploy of a single node', () => {
     const eventsEnd = events.text().catch(() => '');
     const slow = fetch(`${cluster.url}/slow`, { method: 'POST' });
     await waitUntil(() => existsSync(join(cluster.folder, 'slow-began')));
-    const deploy = operate(cluster, 'deploy');
+    const deploy = operate(cluster, 'deploy', '--over', '0s');
     await waitUntil(() => cluster.events.some(({ event, node }) => event === 'node-ready' && node === 'n2'));
     const served = read(cluster, 'served').length;
     await waitUntil(() => read(cluster, 'served').length > served + 300);
@@ -79,48 +82,58 @@ describe('a deploy of a single node', () => {
     mark(cluster, 'end-download');
     expect(await download.text()).toBe('begun v1');
     expect(await deploy).toMatch(/^v2 serves all users;/m);
+    expect(await deploy).toMatch(/^note: with --over 0s, the new process starts while the old one still serves/m);
     expect(await deploy).not.toMatch(/warning/);
+    expect(cluster.output()).not.toContain('broke off');
     expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v1', 'v2']]);
     expect((await cluster.status()).nodes.map(({ id }) => id)).toEqual(['n2']);
   });
 
-  test.each(['buddy', 'memory'])('is rolled back in one step too, with the store %s', async (store) => {
-    const cluster = await startCluster({ app, nodes: 1, flags: ['--store', store] });
-    const [before] = (await cluster.status()).nodes;
-    const end = await use(cluster);
-    mark(cluster, 'v2.fails');
-    expect(await run(cluster, 'deploy')).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/v2 was rolled back: \d+ of its last/),
-    });
-    expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200, 500] }, ['v1', 'v2', 'v1']]);
-    expect((await cluster.status()).nodes.map(({ pid }) => pid)).toEqual([before?.pid]);
+  test('gives the second port to the new worker in the same step, although a download keeps the old one running', async () => {
+    const port = await reservePort();
+    const cluster = await startCluster({ app, nodes: 1, env: { SECOND_PORT: String(port) } });
+    const greeting = async (socket: Socket): Promise<string> => String((await once(socket, 'data'))[0]);
+    const open = connect(port, '127.0.0.1');
+    expect(await greeting(open)).toBe('v1');
+    const closed = once(open, 'close');
+    const download = await fetch(`${cluster.url}/download`);
+    const deploy = operate(cluster, 'deploy', '--over', '0s');
+    await closed;
+    await waitUntil(async () => (await (await fetch(`${cluster.url}/version`)).text()) === 'v2');
+    const next = connect(port, '127.0.0.1');
+    expect(await greeting(next)).toBe('v2');
+    next.destroy();
+    mark(cluster, 'end-download');
+    expect(await download.text()).toBe('begun v1');
+    await deploy;
   });
 
-  test('leaves the old worker alone if the new one does not start, and obeys limpet rollback after the step', async () => {
+  test('leaves the old worker alone if the new one does not start', async () => {
     const cluster = await startCluster({ app, nodes: 1 });
     const end = await use(cluster);
     mark(cluster, 'v2.throws');
-    expect(await run(cluster, 'deploy')).toMatchObject({ code: 1, stderr: expect.stringContaining('no such table') });
-    const deploy = run(cluster, 'deploy', '--name', 'next');
-    await waitUntil(() => turnsOf(cluster).includes('next'));
-    expect(await operate(cluster, 'rollback')).toContain('v1 serves all users again');
-    expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('as requested') });
-    expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v1', 'next', 'v1']]);
+    const failed = await run(cluster, 'deploy', '--over', '0s');
+    expect(failed).toMatchObject({ code: 1, stderr: expect.stringContaining('no such table') });
+    expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v1']]);
   });
 
   test('goes on under the next supervisor, and the old worker does not serve again', async () => {
     const first = await startCluster({ app, nodes: 1 });
     const end = await use(first);
-    const deploy = run(first, 'deploy');
+    const download = await fetch(`${first.url}/download`);
+    const deploy = run(first, 'deploy', '--over', '0s');
     await waitUntil(() => turnsOf(first).includes('v2'));
     first.supervisor.kill('SIGKILL');
     await deploy;
+    mark(first, 'end-download');
+    await download.text();
     const second = await startCluster({ app, nodes: 1, folder: first.folder });
     await waitUntil(async () => (await second.status()).versions.length === 1);
     expect([await end(), turnsOf(first)]).toEqual([{ lost: [], statuses: [200] }, ['v1', 'v2']]);
   });
+});
 
+describe('a deploy that runs two processes in place of one', () => {
   test('warns of --over and --keep-old, and closes the sockets of the new version before a rollback', async () => {
     const cluster = await startCluster({ app, nodes: 1 });
     expect(await operate(cluster, 'deploy', '--over', '1s')).toMatch(/^warning: with --over, two processes will serve/);
@@ -128,5 +141,11 @@ describe('a deploy of a single node', () => {
     const end = await use(cluster);
     await operate(cluster, 'rollback');
     expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v3', 'v2']]);
+  });
+
+  test('warns of a canary that runs beside the only node', async () => {
+    const cluster = await startCluster({ app, nodes: 1 });
+    await operate(cluster, 'canary', 'start', app, '--share', '5');
+    expect(await operate(cluster, 'deploy')).toMatch(/^warning: with v2 running, .* first run limpet canary recall v2/);
   });
 });

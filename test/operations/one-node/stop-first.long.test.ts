@@ -1,0 +1,86 @@
+import { describe, expect, test } from 'vitest';
+import { waitUntil } from '../../support/wait-until.ts';
+import { inTurns, Notebook } from './notebook.ts';
+
+const flawless = { lost: [], statuses: [200] };
+/** Gives the app as long to end as a test may hold it. */
+const patient = ['--kill-timeout', '60s'];
+
+describe('a deploy of a single node whose version fails', () => {
+  test.each(['buddy', 'memory'])('ends that version before the old one starts, with the store %s', async (store) => {
+    const site = await Notebook.start(['--store', store]);
+    const end = await site.use();
+    site.mark('v2.fails');
+    const { code, stderr } = await site.run('deploy');
+    expect(stderr).toMatch(/v2 was rolled back: \d+ of its last .*\. v1 starts again from .*a\/app\.cjs, as v2 did/);
+    expect([code, await end(), site.journal]).toEqual([
+      1,
+      { lost: [], statuses: [200, 500] },
+      inTurns('v1', 'v2', 'v1'),
+    ]);
+  });
+
+  test('says so if the old version does not start either, goes on trying it, and takes the next deploy', async () => {
+    const site = await Notebook.start();
+    for (const version of ['v1', 'v2']) site.mark(`${version}.throws`);
+    const { code, stderr } = await site.run('deploy', 'b/app.cjs');
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/v1 cannot take the users: n1 does not start/)]);
+    expect((await site.cluster.status()).nodes).toMatchObject([{ id: 'n1', givenUp: false }]);
+    expect((await site.run('deploy', 'b/app.cjs', '--name', 'mended')).code).toBe(0);
+    expect((await fetch(`${site.cluster.url}/notes`)).status).toBe(200);
+  });
+});
+
+describe('a deploy of a single node whose supervisor is killed', () => {
+  test.each([
+    ['while the old process saves', 'v1.lingers', 'v1 is told to end', null],
+    ['and the old process ends without one', 'v1.lingers', 'v1 is told to end', 'v1 ends'],
+    ['while the new process starts', 'v2.dawdles', 'v2 starts', null],
+  ])('%s goes on under the next supervisor', async (_, hold, moment, meanwhile) => {
+    const site = await Notebook.start(patient);
+    const end = await site.use();
+    site.mark(hold);
+    const deploy = site.run('deploy', 'b/app.cjs');
+    await site.until(moment);
+    const adopted = site.replaceSupervisor(async () => {
+      await deploy;
+      if (meanwhile === null) return;
+      site.unmark(hold);
+      await site.until(meanwhile);
+    });
+    if (meanwhile === null) {
+      await deploy;
+      await waitUntil(async () => /"stage"/.test((await site.run('status', '--json')).stdout));
+      site.unmark(hold);
+    }
+    await adopted;
+    await waitUntil(async () => (await site.cluster.status()).rollout === null);
+    expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v2')]);
+  });
+});
+
+describe('a command during a deploy of a single node', () => {
+  test('rolls it back while the old process ends, and the new one never starts', async () => {
+    const site = await Notebook.start(patient);
+    const end = await site.use();
+    site.mark('v1.lingers');
+    const deploy = site.run('deploy', 'b/app.cjs');
+    await site.until('v1 is told to end');
+    expect(await site.run('deploy')).toMatchObject({ code: 1, stderr: expect.stringContaining('is in progress') });
+    const rollback = site.run('rollback');
+    await waitUntil(async () => (await site.cluster.status()).lastRecall !== null);
+    site.unmark('v1.lingers');
+    expect([(await deploy).code, (await rollback).code]).toEqual([1, 0]);
+    expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v1')]);
+  });
+
+  test('rolls it back while the new process starts', async () => {
+    const site = await Notebook.start();
+    const end = await site.use();
+    site.mark('v2.dawdles');
+    const deploy = site.run('deploy', 'b/app.cjs');
+    await site.until('v2 starts');
+    expect([(await site.run('rollback')).code, (await deploy).code]).toEqual([0, 1]);
+    expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v2', 'v1')]);
+  });
+});
