@@ -149,12 +149,14 @@ process.on('SIGTERM', () => {
     expect(await app.get('/')).toBe('abcd');
   });
 
-  test('keeps a database among its packages after the printed command', async () => {
+  test("keeps a database among its packages, and gets no script of root's, by the printed command", async () => {
     const file = '/var/lib/notes/current/node_modules/express/orders.db';
-    await host.run(`echo rows | runuser -u notes -- tee ${file}`);
+    await app.run('echo "#!/bin/sh" >nightly');
+    await host.run(`echo rows | runuser -u notes -- tee ${file} /var/lib/notes/current/nightly`);
     await shareAsTold(await push());
     expect(await push()).not.toContain('Nothing was deployed');
     expect([await host.run(`cat ${file}`), await app.get('/')]).toEqual(['rows', 'abcd']);
+    expect(await app.run("stat -c '%U %F' nightly")).toBe('root regular file');
     await app.run('test ! -L node_modules/express/orders.db\nlimpet service uninstall');
   });
 });

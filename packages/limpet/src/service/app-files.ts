@@ -117,6 +117,18 @@ function hasSource(folder: string): boolean {
   return isFound;
 }
 
+/** Whether the file, or one in the folder, is a script or a module. */
+export function hasProgram(place: string): boolean {
+  const isProgram = (file: string): boolean =>
+    sourcePattern.test(file) || (statOf(file)?.isFile() === true && readHead(file).startsWith('#!'));
+  let isFound = isProgram(place);
+  walk(place, (path) => {
+    isFound ||= isProgram(join(place, path));
+    return !isFound;
+  });
+  return isFound;
+}
+
 /** Whether it is known that git does not track the files of a folder. */
 type IsOutsideGit = (folder: string) => boolean;
 

@@ -246,7 +246,7 @@ function check(plan: ServicePlan, account: Account): string | null {
     return app && asUser(account, () => relative(realpathSync(presentFolderOf(plan)), realpathSync(app)));
   const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);
   const remedy = /cannot be read|may not read|EACCES/.test(output)
-    ? `\nMove that file into ${plan.folder}, where Limpet lets the user read it.`
+    ? `\nIf you have named that file yourself, move it into ${plan.folder}, where Limpet lets the user read it.`
     : '';
   throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}`);
 }

@@ -9,6 +9,7 @@ import {
   envFilePattern,
   findOwnFiles,
   hasLinkAbove,
+  hasProgram,
   ignoresContent,
   isInside,
   listCloned,
@@ -165,7 +166,7 @@ export class OwnFiles {
     const settings = this.#named.inside.filter((path) => !tracked.includes(path));
     const isSetting = (path: string): boolean =>
       envFilePattern.test(basename(path)) || basename(path) === '.npmrc' || this.#named.inside.includes(path);
-    const flagged = this.#named.shared.filter((path) => !isInPackage(path));
+    const flagged = this.#named.shared.filter((path) => !this.#isOnlyForReleases(path, releases));
     const data = [...writable, ...found.data, ...flagged.filter((path) => !isSetting(path))];
     const before =
       statOf(sharedListOf(state)) === undefined ? this.#recoverList([folder, current]) : readSharedList(state);
@@ -194,6 +195,18 @@ export class OwnFiles {
     this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...flagged];
     this.#list = [...this.shared, ...before.filter(({ path }) => isCode(path))];
     this.#data = outermost(data.filter((path) => !isCode(path) && paths.some((one) => isInside(path, one))));
+  }
+
+  /** A push advises `--shared` for a path that the app has chosen. That must not give the app what root's tools run or obey in the app's folder. */
+  #isOnlyForReleases(path: string, releases: readonly string[]): boolean {
+    if (isInPackage(path)) return true;
+    const isInRelease = releases.some((release) => statOf(join(release, path))?.isSymbolicLink() === false);
+    const own = join(this.#folder, path);
+    if (!isInRelease || this.#isLinkToHome(path)) return false;
+    if (statOf(own) === undefined) return /^limpet\.config\./i.test(path);
+    if (this.#named.inside.includes(path) || !hasProgram(own)) return false;
+    this.#changes.say(`${printable(own)} is code, and stays as it is: the releases share their own copy`);
+    return true;
   }
 
   /** A backup may lack the list. The links to `shared` still show what it had. */

@@ -36,7 +36,7 @@ export const isListable = (path: string): boolean => !/\p{Cc}|^[?\s]|\s$/u.test(
 
 /** Whether root's own tools may run or obey what the app's folder has at the path. Some packages keep data in their own folder. */
 export const isAppCode = (path: string): boolean =>
-  /^(?:\.|package(?:-lock)?\.json|node_modules(?:\/(?:@[^/]+\/)?[^./][^/]*)?)$/.test(path) ||
+  /^(?:\.|(?:package(?:-lock)?|npm-shrinkwrap)\.json|node_modules(?:\/(?:@[^/]+\/)?[^./][^/]*)?)$/.test(path) ||
   ['.git', '.ssh', 'node_modules/.bin', 'node_modules/limpet'].some((folder) => isInside(path, folder));
 
 /** Root's Limpet may load the packages of the app's folder, so only the releases share such a path. */
