@@ -78,6 +78,10 @@ export class TestHost {
       'mkdir -p "$1" && cd "$1" && echo "$4" >package.json && npm install --cache "$2" "$3" express express-session';
     for (const [name, tarball] of Object.entries({ own: `/srv/shop/${tarballName}`, old: '/srv/former.tgz' }))
       await prepare(fill, folder, name, this.pathOf('/srv/npm'), this.pathOf(tarball), shopManifest);
+    // Debian's npm can take tarballs from that cache, but not the lists of versions. It still runs `npx`, and the builds of a push.
+    const addNpm =
+      'cp -aL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$1/npm" && ln -s ../npm/bin/npm-cli.js "$1/bin/npm"';
+    if (suite !== '') await prepare(addNpm, folder, this.pathOf('/usr/local'));
     const registry = await prepare('npm config get registry', folder);
     // Debian's npm reads the second file.
     for (const file of ['/usr/etc/npmrc', '/etc/npmrc'])

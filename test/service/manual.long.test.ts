@@ -134,7 +134,7 @@ describe('a new machine', () => {
       'runuser -u shop -- touch /var/lib/shop/current/index.json\necho 1 >/var/lib/shop/current/index.json',
     );
     await inWork('git commit -q --allow-empty -m again');
-    const [, command = '', address] = /or run: (git push .* shop@\[?(.*?)]?:\/.*?)\s*$/m.exec(await push()) ?? [];
+    const [, command = '', address] = /or run: (git push .* '?shop@\[?(.*?)]?:\/.*?)\s*$/m.exec(await push()) ?? [];
     await host.run(`ssh-keyscan ${address} >>~/.ssh/known_hosts`);
     expect(await inWork(`${command} 2>&1`)).toContain('Later pushes leave index.json too');
   });
