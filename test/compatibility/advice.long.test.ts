@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -152,4 +152,18 @@ describe('Vite in middleware mode', () => {
     await printed(cluster, 'changed: the nodes');
     expect(changesOf(cluster)).toEqual(['routes.mjs']);
   });
+});
+
+test('a reload follows the link to a release whose main file is the same', async () => {
+  const app =
+    "require('node:http').createServer((_, res) => res.end(require('./word.json'))).listen(process.env.PORT);";
+  const folder = folderWith({ 'a/app.cjs': app, 'a/word.json': '"a"', 'b/app.cjs': app, 'b/word.json': '"b"' });
+  const current = join(folder, 'current');
+  symlinkSync('a', current);
+  const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 1 });
+  rmSync(current);
+  symlinkSync('b', current);
+  await operate(cluster, 'reload');
+  expect((await fetchOnce(cluster.url)).body).toBe('b');
+  expect(await operate(cluster, 'reload')).toContain('nothing has changed');
 });

@@ -38,7 +38,12 @@ async function preparePushes(home: string): Promise<(name: string, app?: string)
   symlinkSync(join(repository, 'node_modules'), join(home, 'node_modules'));
   mkdirSync(join(home, 'bin'));
   symlinkSync(join(repository, 'bin/limpet.js'), join(home, 'bin/limpet'));
-  const env = { PATH: `${home}/bin:${process.env.PATH}`, LIMPET_RUN_DIR: join(home, '.limpet'), OVER: '0s' };
+  const env = {
+    PATH: `${home}/bin:${process.env.PATH}`,
+    LIMPET_RUN_DIR: join(home, '.limpet'),
+    OVER: '0s',
+    npm_config_offline: 'true',
+  };
   const run = async (script: string): Promise<string> => {
     const { code, stdout, stderr } = await runCommand('sh', ['-ec', script], { folder: work, env, timeoutMs: 120_000 });
     expect(code, stdout + stderr).toBe(0);

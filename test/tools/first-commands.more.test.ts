@@ -32,9 +32,8 @@ test('says that WEB_CONCURRENCY is not the number of nodes', () => {
   expect(cluster.output()).toMatch(/WEB_CONCURRENCY is 3, .*runs 2 nodes.*--nodes 3/);
 });
 
-test('says at the first start that the nodes share no variables, and not in the status', async () => {
-  expect(cluster.output()).toContain('share no variables');
-  expect((await limpet('status')).stdout).not.toContain('--nodes 1');
+test('advises no single node for the demo, at the start or in the status', async () => {
+  expect(cluster.output() + (await limpet('status')).stdout).not.toContain('--nodes 1');
 });
 
 test.each([

@@ -68,12 +68,21 @@ describe('limpet reload', () => {
     expect(await served()).toBe('cbb');
   });
 
-  test('does not load the code that a rollback has withdrawn, and names the commands that do', async () => {
+  test('restarts nothing after a rollback, and names the commands that load the code on disk', async () => {
     save('later.mjs', "export default 'd';");
     await operate(cluster, 'deploy', '--over', '0s', '--keep-old', '1h');
     await operate(cluster, 'rollback');
+    await waitUntil(async () => (await cluster.status()).nodes.length === 2);
+    const before = await pids();
     expect(await operate(cluster, 'reload')).toMatch(/later\.mjs has changed.*limpet deploy or limpet restart/);
-    expect(await served()).toBe('cbb');
+    expect(await pids()).toEqual(before);
+  });
+
+  test('loads changed code again when a restart has followed the rollback', async () => {
+    await operate(cluster, 'restart');
+    save('later.mjs', "export default 'e';");
+    await operate(cluster, 'reload');
+    expect(await served()).toBe('ebb');
   });
 });
 

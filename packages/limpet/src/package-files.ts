@@ -8,6 +8,8 @@ export const packageFiles = {
   dashboard: own('../dashboard/dist/'),
   command: own('bin/limpet.js'),
   hook: own('../../docs/deploy/post-receive'),
+  /** Only a clone has it. */
+  demo: own('../demo/dist/app.js'),
   drillApp: own('bundle/drill-app.js'),
   baselineNode: own('bundle/baseline-node.js'),
 } as const;

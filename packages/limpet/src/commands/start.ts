@@ -27,6 +27,7 @@ import { withLogFile } from '../output/file-log.ts';
 import { type NodeNoteFacts, suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
+import { packageFiles } from '../package-files.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { readManifest } from '../start/app-file.ts';
 import { ownInstallation } from '../start/installation.ts';
@@ -145,7 +146,7 @@ async function openLog(
     ...{ version, upstreams, balancers, store: String(store), copies, tries },
     portVariable: variables.PORT,
     concurrencyVariable: variables.WEB_CONCURRENCY,
-    isFirstStart: !existsSync(join(settings.runDir, 'logs')),
+    isFirstStart: app?.file !== packageFiles.demo && !existsSync(join(settings.runDir, 'logs')),
   };
   const service = call.environment.LIMPET_SERVICE_NAME;
   // A unit must not set `raw` itself: after a rollback it may start an earlier Limpet, which would refuse that.

@@ -5,7 +5,7 @@ import { count } from './units.ts';
 export interface NodeNoteFacts {
   /** The variable WEB_CONCURRENCY, with which hosts and other managers set the number of processes. */
   readonly concurrencyVariable?: string | undefined;
-  /** No cluster has run in this run directory before. */
+  /** The app is the user's own, and no cluster has run in this run directory before. */
   readonly isFirstStart?: boolean;
 }
 

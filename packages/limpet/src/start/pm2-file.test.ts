@@ -54,6 +54,12 @@ test('names a command for each app, and the page for those that do not listen', 
   expect(said).toContain('docs/running.md#a-background-worker');
 });
 
+test('takes no expression for a value', () => {
+  const text = "module.exports = { apps: [{ script, instances: cpus, watch: '.', env: { PORT: port } }] };";
+  expect(start('ecosystem.config.js', text)).toContain('  limpet start <file> --nodes auto --watch\n');
+  expect(start('ecosystem.config.js', "module.exports = require('./apps');")).toContain('docs/migration.md#from-pm2');
+});
+
 test('starts an app whose name only looks like that of such a file', () => {
   expect(start('server.config.js', "app({ script: 'a.js' }).listen(80);")).toBe(join(folder, 'server.config.js'));
 });

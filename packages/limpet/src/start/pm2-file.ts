@@ -18,24 +18,24 @@ const flagsByKey = {
   node_args: '--node-args',
 };
 
-/** The value of a key in JavaScript, JSON or YAML, if it is a plain string, number or word. */
+/** The value of a key in JavaScript, JSON or YAML, if it is written out. In YAML, a line may have a string without quotes. */
 function readValue(text: string, key: string): string | undefined {
   const value = String.raw`(?:(["'\x60])([^"'\x60$\n]*)\1|([\w./-]+))[ \t]*(?:[,}#\r\n]|//|$)`;
   const [, , quoted, bare] = new RegExp(String.raw`(?<![\w.])${key}["']?\s*:[ \t]*${value}`).exec(text) ?? [];
-  return quoted ?? (bare?.startsWith('process.') ? undefined : bare);
+  const isYaml = !/[{}]/.test(text);
+  return quoted ?? (isYaml || /^(?:-?\d+|true|false)$/.test(bare ?? '') ? bare : undefined);
 }
 
 function translateApp(text: string): string {
-  const [script = '<file>', cwd, args, instances = '1'] = ['script', 'cwd', 'args', 'instances'].map((key) =>
-    readValue(text, key),
-  );
+  const [script = '<file>', cwd, args] = ['script', 'cwd', 'args'].map((key) => readValue(text, key));
+  const instances = /\binstances\b/.test(text) ? (readValue(text, 'instances') ?? 'max') : '1';
   const words = ['--nodes', /^[1-9]\d*$/.test(instances) ? instances : 'auto'];
   for (const [key, flag] of Object.entries(flagsByKey)) {
     const value = readValue(text, key);
     if (value !== undefined) words.push(flag, key.endsWith('timeout') ? `${value}ms` : value);
   }
   if (readValue(text, 'wait_ready') === 'true') words.push('--wait-ready');
-  if (readValue(text, 'watch') === 'true') words.push('--watch');
+  if (/\bwatch["']?\s*:\s*(?:true|["'[])/.test(text)) words.push('--watch');
   // With a program such as npm as the script, the arguments are part of the command.
   const isCommand = args !== undefined && /^[\w-]+$/.test(script);
   const app = script === '<file>' ? script : formatCommand([isCommand ? `${script} ${args}` : script]);
@@ -47,14 +47,17 @@ function translateApp(text: string): string {
 export function explainPm2File(file: string): string | null {
   if (!namePattern.test(basename(file))) return null;
   const text = attempt(() => decodeText(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
-  const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*:/.test(part));
-  if (apps.length === 0 || /\.listen\(/.test(text)) return null;
+  const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*[:,}]/.test(part));
+  if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
   return [
-    `${basename(file)} is a file of pm2, which Limpet does not read. Run this instead:`,
-    ...apps.map((app) => `  ${translateApp(app)}`),
+    "Limpet does not read pm2's files. Run this instead:",
+    ...(apps.length === 0 ? [text] : apps).map((app) => `  ${translateApp(app)}`),
     ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
     ...(apps.length > 1
-      ? ['An app that does not listen runs beside the site: docs/running.md#a-background-worker.']
+      ? [
+          'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
+          'An app that does not listen runs beside the site: docs/running.md#a-background-worker.',
+        ]
       : []),
     'The other settings are in docs/migration.md#from-pm2',
   ].join('\n');

@@ -119,6 +119,8 @@ export interface ClusterContext
   keepsUsersInMemory: boolean;
   /** Why the last rolling restart has stopped before its end; null if it has not. */
   abandonedRestart: Reason | null;
+  /** The last rollback after which an operator has asked for the code on disk again. */
+  pastRecall: DeployState['lastRecall'];
   /** The advice on `NODE_APP_INSTANCE` as it was last logged. */
   instanceAdvice: string | null;
   /** A worker cannot use the repository, as the balancers were last told. */
@@ -193,6 +195,7 @@ export function createContext(
     codeChanges: 0,
     keepsUsersInMemory: false,
     abandonedRestart: null,
+    pastRecall: null,
     instanceAdvice: null,
     isCutOff: false,
     appSettings: new AppSettings(),

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
 import { badCommand, type OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -13,6 +14,7 @@ import {
   valuesAsFields,
   writeOptions,
 } from '../settings/recorded-options.ts';
+import { resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { restartNodes, scaleNodes } from './operations.ts';
 import { reportOperation } from './view-change.ts';
@@ -95,27 +97,35 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
 
 /** Null if the workers of the main version run the code that is on disk, or are being replaced anyway. */
 async function compareCode(cluster: ClusterContext): Promise<OptionDifference | null> {
-  const { control, desired, workers, deploys } = cluster;
+  const { control, desired, workers, deploys, options } = cluster;
   const { restarts, versions } = desired.now;
   const slots = workers.slots.filter(({ id }) => desired.main.nodes.includes(id) && desired.wants(id));
   const peers = slots.flatMap(({ id }) => (restarts.some(({ node }) => node === id) ? [] : control.of('app', id)));
   const replies = await Promise.all(peers.map((peer) => control.ask(peer, { kind: 'check-modules' }, moduleCheckMs)));
-  const file = replies.find((reply) => reply?.file)?.file;
+  const { app } = options;
+  const release = attempt(() => (app === null ? undefined : resolveLink(app, desired.main)), undefined);
+  const isOtherRelease = release !== undefined && release !== desired.main.folder;
+  const file = isOtherRelease ? 'the link to the release' : replies.find((reply) => reply?.file)?.file;
   // What has kept a node from starting may be a file that no running worker has loaded.
   const hasFailed = cluster.abandonedRestart !== null || slots.some(failsToStart);
   if (!file && !hasFailed) return null;
   // The code on disk may be that of another version, or what a rollback has just withdrawn.
-  const isLeft = versions.length > 1 || deploys.lastRecall !== null;
+  const isLeft = versions.length > 1 || (deploys.lastRecall !== null && deploys.lastRecall !== cluster.pastRecall);
   const given = file ? `${file} has changed` : 'a node has failed to start';
   return { option: 'code', running: 'as it was', given, takes: 'restart', ...(isLeft && { isLeft }) };
 }
 
 /**
- * Begins a deploy or restart with the present values of `--env-file`, as a new `node --env-file` has them. If `begin` refuses, nothing
+ * Begins a deploy or restart with the present values of `--env-file`, as a new `node --env-file` has them. If `act` refuses, nothing
  * changes. `isForAll`: the operation replaces all workers, so a later reload has nothing to apply.
  */
-export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: boolean, begin: () => T): Promise<T> {
+export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: boolean, act: () => T): Promise<T> {
   const { options, keys, readAgain, warn } = cluster;
+  const begin = (): T => {
+    const result = act();
+    if (isForAll) cluster.pastRecall = cluster.deploys.lastRecall;
+    return result;
+  };
   if (options.envFile.length === 0 || readAgain === null) return begin();
   const given = await readAgain().catch((error: unknown) =>
     warn(`new workers get the old values of --env-file until limpet reload succeeds: ${reasonOf(error)}`),
