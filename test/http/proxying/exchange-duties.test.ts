@@ -89,7 +89,10 @@ describe('the balancer', () => {
     expect(client.text).not.toMatch(/connection: close/i);
     rig.upstream.script = respondWithTarget;
     await rig.ask(request('/d25'));
-    const connections = rig.upstream.connections.length;
+    const used = rig.upstream.open.filter(({ bytes }) => bytes !== '');
+    const countClosed = (): number => rig.upstream.connections.filter(({ bytes, isClosed }) => bytes !== '' && isClosed).length;
+    const closed = countClosed();
+    expect(used).not.toEqual([]);
     for (const lines of [
       ['Connection: close'],
       ['Connection: keep-alive, close'],
@@ -103,7 +106,7 @@ describe('the balancer', () => {
         lines.join(),
       ).toEqual(['GET /d25']);
     }
-    expect(rig.upstream.connections.length).toBe(connections);
+    expect(countClosed()).toBe(closed);
   });
 
   test('closes an HTTP/1.0 connection after the response, whatever it asks for', async () => {
