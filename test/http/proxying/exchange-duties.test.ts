@@ -90,7 +90,8 @@ describe('the balancer', () => {
     rig.upstream.script = respondWithTarget;
     await rig.ask(request('/d25'));
     const used = rig.upstream.open.filter(({ bytes }) => bytes !== '');
-    const countClosed = (): number => rig.upstream.connections.filter(({ bytes, isClosed }) => bytes !== '' && isClosed).length;
+    const countClosed = (): number =>
+      rig.upstream.connections.filter(({ bytes, isClosed }) => bytes !== '' && isClosed).length;
     const closed = countClosed();
     expect(used).not.toEqual([]);
     for (const lines of [

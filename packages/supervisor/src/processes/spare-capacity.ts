@@ -1,6 +1,5 @@
-import { cpus } from 'node:os';
 import { type ProcessUsage, spareForStart } from '@limpet/core';
-import { availableProcessors } from '@limpet/transport';
+import { availableProcessors, createIdleClock } from '@limpet/transport';
 
 /** The kernel counts idle time in hundredths of a second, so a shorter measurement would mostly show that rounding. */
 const measureMs = 180;
@@ -23,7 +22,7 @@ export interface ClusterCondition {
   readonly isBusy: boolean;
   /** No node is missing and no users move, so the present wait is the usual one. */
   readonly isSteady: boolean;
-  /** Requests have stood in a node's queue for a second. */
+  /** An overload or a crowd keeps requests waiting in a node's queue. */
   readonly isOverloaded: boolean;
 }
 
@@ -38,13 +37,13 @@ interface ProcessLoad {
 export interface MachineProcessors {
   /** The processors that the cluster may use, which a container can limit. */
   readonly processors: number;
-  /** The time for which all of the machine's processors have been idle so far. */
+  /** The processor time that the cluster could have had so far, and that nobody has used. */
   readIdleMs(): number;
 }
 
 const thisMachine: MachineProcessors = {
   processors: availableProcessors(),
-  readIdleMs: () => cpus().reduce((sum, { times }) => sum + times.idle, 0),
+  readIdleMs: createIdleClock(),
 };
 
 /** Measures whether a cluster has room for work that no request waits for: the start of a worker, and the move of users to its cold code. */

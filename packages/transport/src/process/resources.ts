@@ -14,7 +14,7 @@ export const isOutOfFiles = (code: string | undefined): boolean => code === 'EMF
  * the system does not tell: it has no /proc. Read once: later there may be no descriptor left to read it with.
  */
 export function readOpenFilesMax(): number {
-  openFilesMax ??= parseOpenFilesMax(read('/proc/self/limits') ?? '');
+  openFilesMax ??= parseOpenFilesMax(readOrNull('/proc/self/limits') ?? '');
   return openFilesMax;
 }
 
@@ -29,26 +29,31 @@ export function parseOpenFilesMax(limits: string): number {
  * 20 does not.
  */
 export const availableProcessors = (): number =>
-  Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(read))));
+  Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(readOrNull))));
 
-/**
- * The cgroup quota in processors, or Infinity. `read` returns a file's content, or null. The quotas of all ancestors apply too, and in a
- * container the process's own group may appear as the root.
- */
-export function quotaOf(read: (path: string) => string | null): number {
-  const quotas = (read('/proc/self/cgroup') ?? '').split('\n').flatMap((line) => {
+/** Returns a file's content, or null. */
+export type ReadFile = (path: string) => string | null;
+
+/** The cgroup quota in processors, or Infinity. */
+export const quotaOf = (read: ReadFile): number => Math.min(...listQuotas(read).map(({ processors }) => processors));
+
+/** The cgroups that limit this process. The quotas of all ancestors apply too, and in a container its own group may appear as the root. */
+export function listQuotas(read: ReadFile): readonly { readonly folder: string; readonly processors: number }[] {
+  const groups = (read('/proc/self/cgroup') ?? '').split('\n').flatMap((line) => {
     const [, controllers, group] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [];
-    if (group === undefined) return [];
     // Version 2 has one hierarchy, without a name.
-    if (controllers === '')
-      return upwards(group).map((at) => quotaOfVersion2(read(join('/sys/fs/cgroup', at, 'cpu.max'))));
-    if (!controllers?.split(',').includes('cpu')) return [];
+    const isVersion2 = controllers === '';
+    if (group === undefined || !(isVersion2 || controllers?.split(',').includes('cpu'))) return [];
     return upwards(group).map((at) => {
-      const value = (name: string) => read(join('/sys/fs/cgroup/cpu', at, `cpu.cfs_${name}_us`));
-      return processorsOf(value('quota'), value('period'));
+      const folder = join(isVersion2 ? '/sys/fs/cgroup' : '/sys/fs/cgroup/cpu', at);
+      const value = (name: string) => read(join(folder, `cpu.cfs_${name}_us`));
+      const processors = isVersion2
+        ? quotaOfVersion2(read(join(folder, 'cpu.max')))
+        : processorsOf(value('quota'), value('period'));
+      return { folder, processors };
     });
   });
-  return Math.min(...quotas);
+  return groups.filter(({ processors }) => Number.isFinite(processors));
 }
 
 const upwards = (group: string): readonly string[] => (group === '/' ? ['/'] : [group, ...upwards(dirname(group))]);
@@ -64,7 +69,7 @@ function processorsOf(quota: string | null, period: string | null): number {
   return share > 0 ? share : Number.POSITIVE_INFINITY;
 }
 
-function read(path: string): string | null {
+export function readOrNull(path: string): string | null {
   try {
     return readFileSync(path, 'latin1');
   } catch {
