@@ -62,6 +62,8 @@ describe('limpet reload', () => {
     save('routes.mjs', "export { default } from './later.mjs';");
     const failed = await runLimpet(['reload'], { folder });
     expect(failed).toMatchObject({ code: 1, stderr: expect.stringContaining('later.mjs') });
+    expect(failed.stderr).toMatch(/^limpet: the restart has stopped at n1/);
+    expect(failed.stderr).not.toContain('LIMPET_BAD_COMMAND');
     expect(await served()).toBe('bbb');
     save('later.mjs', "export default 'c';");
     expect(JSON.parse(await operate(cluster, 'reload', '--json')).differences).toMatchObject([{ option: 'code' }]);

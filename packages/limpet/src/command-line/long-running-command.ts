@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, Status } from '@limpet/supervisor';
 import { formatTimeLeft, ms } from '../output/units.ts';
+import { printableLines } from '../terminal/screen.ts';
 import { connect, type Invocation, printResult } from './command.ts';
 
 /** Interval for polling the cluster's status. */
@@ -71,7 +72,7 @@ export async function runToCompletion<Q extends Query>(
       call.screen.lines(
         [...(operation.notes?.(status) ?? []), ...(status.restartAdvice ?? [])].map((line) => `note: ${line}`),
       );
-    if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
+    if (why !== null) return reportFailure(call, why);
     const takenMs = Math.round(performance.now() - begin);
     if (isDone) {
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
@@ -85,6 +86,13 @@ export async function runToCompletion<Q extends Query>(
     }
     await sleep(pollMs);
   }
+}
+
+/** The command was right, so a person reads only what has failed. Programs know this outcome by its code. */
+function reportFailure({ flags, screen }: Invocation, why: string): 1 {
+  if (flags.has('--json')) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
+  screen.err('', `${screen.paint('red', 'limpet:')} ${printableLines(why)}`);
+  return 1;
 }
 
 /** How long the start that has the least time left may still take. Empty if no app is starting. */
