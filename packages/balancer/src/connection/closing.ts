@@ -31,6 +31,9 @@ export function resetConnection(socket: Socket): void {
   socket.destroy();
 }
 
+/** Whether the client has ended its half of the connection, or has reset it. */
+export const isEndedByClient = (socket: Socket): boolean => socket.readableEnded || socket.errored !== null;
+
 /** A client that still listens ends its half right behind its request. One that does so later than this has most likely left. */
 const promptMs = 250;
 

@@ -3,13 +3,13 @@ import type { Socket } from 'node:net';
 import { TLSSocket, Server as TlsServer } from 'node:tls';
 import { assert, SwapRemoveSet } from '@limpet/core';
 import { readDirectly, SocketWriter, stopReadingDirectly } from '../connection/bytes.ts';
-import { closeIfStillIdle, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
+import { closeIfStillIdle, isEndedByClient, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import { addressOf } from '../http/addresses.ts';
 import { emptyBody, type RequestBody } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
 import { abortConnection } from '../http1/refusal.ts';
-import { cachedHeadBytesMax, idleSlackMs, liveBodyMs, readAheadBytes } from '../limits/limits.ts';
+import { cachedHeadBytesMax, idleSlackMs, liveBodyMs, pipelinedMax, readAheadBytes } from '../limits/limits.ts';
 import type { OnRequestEnd } from '../proxy/request.ts';
 import { ConnectionCache, ProxyRequest } from '../proxy/request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
@@ -118,7 +118,8 @@ class ClientConnection {
   /** How many bytes there must be before it is worth reading again. */
   #wanted = 1;
   #response: ResponseWriter | null = null;
-  #hasEnded = false;
+  /** Pipelined requests that have begun after the connection had closed. */
+  #servedAfterClose = 0;
   /** Responses that are written, and that the kernel has not taken completely. */
   #unsent = 0;
   /** What follows when it has. `close`: the client has said that it sends nothing more (RFC 9112 §9.6). */
@@ -196,21 +197,23 @@ class ClientConnection {
   }
 
   readonly #onEnd = (): void => {
-    this.#hasEnded = true;
     // `serveHalfClosed` watches the socket's count of bytes.
     this.#writer.useStreamOnly();
     const response = this.#response;
     if (response !== null) {
       // The response is written, and waits only for the client to take it.
       const isWaiting = this.#plain === null && !response.isLast;
-      response.isLast = true;
+      response.isLast ||= this.#bytes === 0;
       serveHalfClosed(this.#socket, this.#beganMs, () => this.#response ?? response);
-      if (!isWaiting) return;
-      this.#afterSent = 'linger';
-      this.#writer.whenSent(this.#onSent);
+      if (isWaiting && response.isLast) this.#lingerWhenSent();
     } else if (this.#bytes > 0) abortConnection(this.#socket, 'LIMPET_BAD_REQUEST');
     else this.#socket.end();
   };
+
+  #lingerWhenSent(): void {
+    this.#afterSent = 'linger';
+    this.#writer.whenSent(this.#onSent);
+  }
 
   #stopBodyTimer(): void {
     if (this.#bodyTimer !== null) clearTimeout(this.#bodyTimer);
@@ -221,9 +224,12 @@ class ClientConnection {
     this.#stopBodyTimer();
     this.#lane.forget(this);
     const response = this.#response;
-    if (response === null || response.isWritten) return;
-    response.isGone = true;
-    response.listener?.clientLeft();
+    if (response === null || response.isGone) return;
+    if (response.isWritten) this.#onDrain();
+    else {
+      response.isGone = true;
+      response.listener?.clientLeft();
+    }
   };
 
   /** The 'close' event follows and cleans up. */
@@ -264,10 +270,16 @@ class ClientConnection {
   #readRequest(bytes: Buffer): void {
     const { settings } = this.#lane.context.cluster;
     const plain = settings === null ? 'careful' : this.#reader.read(bytes, bytes.length, settings);
+    const hasEnded = isEndedByClient(this.#socket);
+    const mayServe = settings !== null && (this.#lane.isOpen || hasEnded);
     if (plain === 'more') this.#awaitMore(bytes, bytes.length + 1);
-    else if (plain === 'careful' || settings === null || !this.#lane.isOpen || !isForwarded(plain, settings)) {
-      this.#keep(bytes);
-      this.handOver();
+    else if (plain === 'careful' || !mayServe || !isForwarded(plain, settings)) {
+      // The careful lane cannot take over a connection that has ended.
+      if (hasEnded) this.#lingerWhenSent();
+      else {
+        this.#keep(bytes);
+        this.handOver();
+      }
     } else {
       const bodyAt = plain.received.length;
       const end = bodyAt + plain.bodyBytes;
@@ -283,6 +295,11 @@ class ClientConnection {
   }
 
   #awaitMore(bytes: Buffer, wanted: number): void {
+    if (isEndedByClient(this.#socket)) {
+      this.#stopBodyTimer();
+      this.#lingerWhenSent();
+      return;
+    }
     this.#keep(bytes);
     this.#wanted = wanted;
     if (this.#isTooMuch) this.handOver();
@@ -297,6 +314,8 @@ class ClientConnection {
   #serve(plain: PlainHead, body: RequestBody, settings: BalancerSettings): void {
     const { context } = this.#lane;
     const response = new ResponseWriter(this.#writer, plain.head, settings.keepAliveMs);
+    response.isGone = this.#socket.destroyed;
+    response.isLast ||= this.#socket.readableEnded && this.#bytes === 0;
     this.#stopBodyTimer();
     this.#beganMs = performance.now();
     this.#plain = plain;
@@ -321,7 +340,6 @@ class ClientConnection {
     if (accessLog.wants(response.status))
       accessLog.write(this.#reader.rawHeadOf(plain.received.text), 'fast', response, request, nowMs - this.#beganMs);
     if (!response.isWritten) response.cut();
-    response.isLast ||= this.#hasEnded;
     const { isLast } = response;
     if (isLast) this.#afterSent = plain.head.isLast && plain.bodyBytes === 0 ? 'close' : 'linger';
     this.#unsent += 1;
@@ -336,10 +354,13 @@ class ClientConnection {
     if (this.#afterSent !== 'stay') this.#leave(this.#afterSent === 'close');
   };
 
-  /** Continues with pipelined requests, once the client has read most of the last response. */
+  /** Continues with pipelined requests, once the client has read most of the last response, or has left. */
   #next(nowMs: number): void {
     const socket = this.#socket;
-    if (socket.destroyed || socket.writableNeedDrain) return;
+    const mayGoOn = socket.destroyed
+      ? isEndedByClient(socket) && this.#servedAfterClose++ < pipelinedMax
+      : !socket.writableNeedDrain;
+    if (!mayGoOn) return;
     this.#response = null;
     this.sinceMs = nowMs;
     if (this.#bytes === 0) return;

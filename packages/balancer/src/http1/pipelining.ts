@@ -1,5 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Duplex, Readable } from 'node:stream';
+import { isEndedByClient } from '../connection/closing.ts';
+import { runGuarded } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { BodySource } from '../http/request-body.ts';
 import { pipelinedMax } from '../limits/limits.ts';
@@ -21,6 +23,8 @@ export class PipelinedRequest {
   readonly #waiting: { count: number };
   #isStarted = false;
   #isDropped = false;
+  #isHandled = false;
+  #onHandled: (() => void) | null = null;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.request = request;
@@ -38,13 +42,19 @@ export class PipelinedRequest {
       if (chunk === null) this.receivedMs = performance.now();
       return Readable.prototype.push.call(request, chunk, encoding);
     };
+    // Node destroys a request with its connection. One that has arrived whole still runs, and needs the body that is in its buffer.
+    request.destroy = (error) =>
+      error && request.complete ? request : (Readable.prototype.destroy.call(request, error) as IncomingMessage);
     this.#before = newest.get(request.socket) ?? null;
     this.#waiting = this.#before === null ? { count: 0 } : this.#before.#waiting;
     newest.set(request.socket, this);
   }
 
-  /** Calls back when the earlier requests are finished (RFC 9112 §9.3.2), unless the connection ends with them. */
-  begin(start: () => void): void {
+  /**
+   * Calls `start` when the earlier requests are finished (RFC 9112 §9.3.2), unless the balancer ends the connection with them. A request
+   * that has arrived whole also starts if its client has left by then.
+   */
+  begin(start: () => Promise<void>): void {
     // A waiting request costs the client thirty bytes, and the balancer a hundred times as much.
     this.#waiting.count += 1;
     if (this.#waiting.count > pipelinedMax) this.request.socket.destroy();
@@ -52,10 +62,33 @@ export class PipelinedRequest {
       this.#waiting.count -= 1;
       this.#isStarted = true;
       this.#before = null;
-      if (!this.#isDropped) start();
+      if (this.#isDropped) return;
+      void start().then(() => {
+        this.#isHandled = true;
+        this.#onHandled?.();
+        this.#onHandled = null;
+      });
     };
     if (this.#before === null) run();
     else this.#before.#afterwards(run);
+    if (this.#before !== null) this.#before.#afterClientLeft(() => this.#runWithoutClient(run));
+  }
+
+  /** Calls back when this request has been handled, if the client has closed the connection before the end of the response. */
+  #afterClientLeft(next: () => void): void {
+    const { socket } = this.request;
+    const go = () => {
+      if (!this.down.isLast && socket.destroyed && isEndedByClient(socket)) runGuarded(socket, next);
+    };
+    const awaitClose = () => (socket.destroyed ? go() : void this.response.once('close', go));
+    if (this.#isHandled) awaitClose();
+    else this.#onHandled = awaitClose;
+  }
+
+  #runWithoutClient(run: () => void): void {
+    if (this.#isStarted || !this.request.complete) return;
+    this.down.isGone = true;
+    run();
   }
 
   /**

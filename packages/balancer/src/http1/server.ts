@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import type { ErrorCode } from '@limpet/core';
-import { closeIfStillIdle, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
+import { closeIfStillIdle, isEndedByClient, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import type { Tls } from '../connection/tls.ts';
 import { bytesOf, isAuthority } from '../http/addresses.ts';
@@ -191,11 +191,15 @@ function start(
   server: Http1Server,
   turn: PipelinedRequest,
   redirectsTo: number | null,
-): void {
-  const { down, response } = turn;
-  response.once('close', context.responses.begin());
-  if (!server.listening) down.isLast = true;
-  void handleRequest(context, incomingOf(turn, server.listening, redirectsTo));
+): Promise<void> {
+  const { down, request, response } = turn;
+  // A client that has ended its connection would not send its further requests again.
+  if (!server.listening && !isEndedByClient(request.socket)) down.isLast = true;
+  const end = context.responses.begin();
+  const isAwaited = !down.isGone;
+  if (isAwaited) response.once('close', end);
+  const handled = handleRequest(context, incomingOf(turn, server.listening, redirectsTo));
+  return isAwaited ? handled : handled.then(end);
 }
 
 function incomingOf(

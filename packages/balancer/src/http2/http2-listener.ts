@@ -32,6 +32,7 @@ import { handleRequest } from '../proxy/handle-request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import type { BalancerSettings } from '../state/cluster-state.ts';
 import { Http2Request, type StreamStart } from './http2-request.ts';
+import { StreamOrder } from './stream-order.ts';
 import { UploadWindow, WindowBudget } from './upload-window.ts';
 
 /** The HTTP/2 connections of the public port. */
@@ -142,6 +143,7 @@ class Http2Connection {
   readonly #queues: SendQueues;
   readonly #stallDetector: Http2StallDetector;
   readonly #window: UploadWindow;
+  readonly #order = new StreamOrder();
   readonly #open = new Set<Http2Request>();
   /**
    * Requests in progress, including those of reset streams: otherwise resets could cause unlimited work (CVE-2023-44487, CVE-2025-8671).
@@ -267,6 +269,7 @@ class Http2Connection {
       return;
     }
     if (request.mayBeLarge) this.#window.add(stream);
+    request.turn = this.#order.enter(request.method);
     this.#running += 1;
     void this.#owner.serve(request).finally(() => {
       this.#running -= 1;

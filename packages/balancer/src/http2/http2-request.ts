@@ -14,7 +14,7 @@ import {
 } from '../http/request-head.ts';
 import { streamWindowBytes } from '../limits/limits.ts';
 import type { ReportedLimit } from '../log/log.ts';
-import type { IncomingRequest } from '../proxy/handle-request.ts';
+import type { IncomingRequest, RequestTurn } from '../proxy/handle-request.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 
@@ -37,6 +37,7 @@ export class Http2Request implements IncomingRequest {
   readonly redirectsTo = null;
   /** Its body may be larger than the usual window of a stream. */
   readonly mayBeLarge: boolean;
+  turn: RequestTurn | undefined = undefined;
   readonly #target: string;
   readonly #list: readonly string[];
   readonly #peer: RemotePeer;

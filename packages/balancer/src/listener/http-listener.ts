@@ -196,7 +196,11 @@ function guardHandshakes(server: Http1Server, http2: Http2Listener | null): void
     // The TLS socket is a new object, so its address has not been read yet.
     if (addressOf(socket) === '') closeUnidentified(socket);
     else if (http2 !== null && socket.alpnProtocol === 'h2') http2.accept(socket);
-    else for (const listener of http1Listeners) listener.call(server, socket);
+    else {
+      // As without TLS, a client that has ended its half still gets its response.
+      socket.allowHalfOpen = true;
+      for (const listener of http1Listeners) listener.call(server, socket);
+    }
   });
 }
 

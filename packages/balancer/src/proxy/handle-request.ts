@@ -14,6 +14,14 @@ import { ProxyRequest } from './request.ts';
 import type { BalancerContext } from './route-request.ts';
 import { ownRouteOf, routeRequest } from './route-request.ts';
 
+/** A request's place among those that its connection carries at the same time. */
+export interface RequestTurn {
+  /** Resolves when the request may be routed. Null: at once. */
+  wait(): Promise<unknown> | null;
+  /** It has been routed, or never will be. */
+  end(): void;
+}
+
 /** A client's request, independent of the HTTP version. */
 export interface IncomingRequest {
   readonly method: string;
@@ -29,6 +37,7 @@ export interface IncomingRequest {
   readonly isOpen: boolean;
   /** The HTTPS port to redirect to; null if the request is served. */
   readonly redirectsTo: number | null;
+  readonly turn?: RequestTurn | undefined;
   /** Sends 100 Continue. */
   askForBody(): void;
   /** Closes an HTTP/1 connection after this response, because the start of the next request may be ambiguous. */
@@ -44,6 +53,7 @@ export async function handleRequest(context: BalancerContext, incoming: Incoming
     exceptions.publish(error);
     incoming.down.cut();
   }
+  incoming.turn?.end();
 }
 
 /** Counts a request of the careful lane in the metrics, and writes its line of the access log. `request`: null if it was not routed. */
@@ -134,6 +144,9 @@ async function serve(context: BalancerContext, incoming: IncomingRequest): Promi
   if (body.kind === 'broken') return null;
   if (body.kind === 'too-large') return refuseBody('LIMPET_BODY_TOO_LARGE');
   if (body.kind === 'crowded-out') return refuseBody('LIMPET_REQUEST_TIMEOUT');
+  const earlier = incoming.turn?.wait();
+  if (earlier) await earlier;
+  incoming.turn?.end();
   return await new Promise((resolve) => {
     const request = new ProxyRequest(context, head, body, down, resolve);
     request.chargeWait(waitedMs);
