@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { tableUnder } from '../house/markdown.ts';
+import { intended } from './generated/differences.ts';
 
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8');
 
@@ -10,6 +11,8 @@ describe('the manual', () => {
     const expected = readdirSync(new URL('.', import.meta.url))
       .filter((name) => name.endsWith('.more.test.ts'))
       .flatMap((name) => [...read(name).matchAll(/expectDifference\(\s*'([^']+)'/g)].map(([, subject]) => subject));
-    expect(listed.map(([subject]) => subject).sort()).toEqual([...new Set(expected)].sort());
+    expect(listed.map(([subject]) => subject).sort()).toEqual(
+      [...new Set([...expected, ...Object.keys(intended)])].sort(),
+    );
   });
 });

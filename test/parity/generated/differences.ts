@@ -1,0 +1,30 @@
+import type { ClientOutcome, RequestOutcome } from './play.ts';
+
+type Allowance = (node: RequestOutcome, limpet: RequestOutcome) => boolean;
+
+const hasBody = ({ app }: RequestOutcome): boolean => app.some((event) => event.startsWith('body'));
+const ranOnce = ({ app }: RequestOutcome): boolean => app.filter((event) => event.startsWith('request:')).length === 1;
+
+/** Limpet has shown the app all that Node has shown it, and has given the client the app's response or none. */
+const isServed: Allowance = (node, limpet) =>
+  hasBody(limpet) &&
+  ranOnce(limpet) &&
+  (!hasBody(node) || node.app.every((event) => limpet.app.includes(event))) &&
+  (limpet.response?.startsWith(`200 ${limpet.id} `) ?? true);
+
+/** The intended differences, by the first cell of their row in docs/compatibility.md. differences.test.ts checks that. */
+export const intended = {
+  /** Node has dropped a request that was sent whole, or its response, and Limpet has not. */
+  'clients that close': ((node, limpet) =>
+    node.client !== 'waits' && node.response === null && isServed(node, limpet)) satisfies Allowance,
+  /** At a stop, Node runs pipelined requests whose responses it may never send. Limpet responds, or declines them. */
+  pipelining: ((node, limpet) =>
+    limpet.isDeclined ? limpet.app.length === 0 : node.response === null && isServed(node, limpet)) satisfies Allowance,
+  /** A client that keeps no cookie may reach any node, and each keeps the order of its own part. */
+  'order with several nodes': ({ plan, arrivals }: ClientOutcome): boolean =>
+    (plan.identity === 'nothing' || plan.identity === 'token') &&
+    arrivals.every(({ pid }) => isInOrder(arrivals.filter((one) => one.pid === pid))),
+};
+
+export const isInOrder = (arrivals: ClientOutcome['arrivals']): boolean =>
+  arrivals.every(({ id }, at) => id > (arrivals[at - 1]?.id ?? ''));
