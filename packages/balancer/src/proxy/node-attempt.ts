@@ -53,7 +53,10 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   }
 
   override started(controller: ExchangeController): void {
-    this.#node.queue.markWritten(this.#ticket);
+    const markWritten = (): void => this.#node.queue.markWritten(this.#ticket);
+    // undici writes the head of a streamed body only with its first piece, later in this turn.
+    if (this.#request.body.kind === 'long') setImmediate(markWritten);
+    else markWritten();
     super.started(controller);
   }
 
