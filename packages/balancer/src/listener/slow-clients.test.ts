@@ -112,7 +112,7 @@ async function uploading(
   const begun = new Promise<PipelinedRequest>((resolve) => {
     http.on('request', (request: IncomingMessage, response: ServerResponse) => {
       const turn = new PipelinedRequest(request, response);
-      turn.begin(() => {});
+      turn.begin(async () => {});
       request.on('data', (chunk: Buffer) => {
         turn.body.bytesRead += chunk.length;
       });
