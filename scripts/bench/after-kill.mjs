@@ -33,6 +33,8 @@ const watchMs = 13_000;
 const connectionsMax = 1_000;
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
+/** A user notices a click that takes longer than this. */
+const slowMs = 100;
 
 async function startOwn(build) {
   const cluster = await startLimpet({ SESSIONS: 'memory' }, { build, nodes });
@@ -135,7 +137,8 @@ async function measureAround({ url, users, agent }, rate, act) {
   const slowest = (fromMs, toMs) =>
     took.reduce((max, { due, ms }) => (due >= beganAt + fromMs && due < beganAt + toMs ? Math.max(max, ms) : max), 0);
   const [death, later] = [slowest(-100, deathMs), slowest(deathMs, Number.POSITIVE_INFINITY)];
-  return { slowest: Math.max(death, later), death, later, before: slowest(-3_000, -100), overMs, failed };
+  const slow = took.filter(({ due, ms }) => due >= beganAt && ms > slowMs).length;
+  return { slowest: Math.max(death, later), slow, death, later, before: slowest(-3_000, -100), overMs, failed };
 }
 
 async function compare(event, sides, act) {
@@ -176,6 +179,7 @@ function print(event, sides, load) {
     ['  later', describe(side, 'later')],
     ['  in the 3 s before', describe(side, 'before')],
     ...(side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
+    [`  clicks over ${slowMs} ms`, side.rounds.map(({ slow }) => slow).join(' ')],
     ['  failed clicks', side.rounds.map(({ failed }) => failed).join(' ')],
   ]);
   printTable(
