@@ -129,7 +129,8 @@ process.on('SIGTERM', () => {
   fs.renameSync('.db.json.tmp', 'db.json');
   server.close();
 });`;
-  const push = (): Promise<string> => app.push('true', 'main', '', '1s');
+  /** Without --over, the old process ends before the next one starts. */
+  const push = (): Promise<string> => app.push('true', 'main', '', '');
 
   test('loses no edit in pushes and a rollback after the printed command', async () => {
     await app.create();
