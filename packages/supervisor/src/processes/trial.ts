@@ -64,7 +64,7 @@ export async function runTrial(
 }
 
 async function runAttempt(
-  { options: { app, balancerEntry, readyTimeoutMs: timeoutMs, waitReady } }: ProcessEnvironment,
+  { options: { app, balancerEntry, readyTimeoutMs, waitReady } }: ProcessEnvironment,
   { version, node, publicPort }: TrialSubject,
   scratch: string,
   signal: AbortSignal,
@@ -74,12 +74,15 @@ async function runAttempt(
   // Not from the app's own Limpet, which may be of a release without trials.
   const guards = fileURLToPath(new URL('trial.js', ownFile(balancerEntry, app)));
   if (!existsSync(guards)) throw new Error(`Limpet's file ${guards} is missing: restart the cluster`);
+  // It competes with the process that serves, and has no compile cache.
+  const timeoutMs = 2 * readyTimeoutMs;
   const child = spawn(process.execPath, [`--require=${guards}`, ...nodeArgs, file, ...args], {
     cwd,
     env: {
       ...appVariables(env, { ...version, nodes: [node] }, node, publicPort),
       LIMPET_TRIAL: JSON.stringify({ scratch, timeoutMs, waitReady }),
     },
+    detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
     signal,
     timeout: timeoutMs,
@@ -102,7 +105,9 @@ function explain({ emit, options }: ProcessEnvironment, { node }: TrialSubject, 
   for (const line of ended.output.split('\n')) if (line !== '') output.line(line);
   output.release();
   if (ended.isOverdue)
-    return ownReason(`it did not listen on a port within ${options.readyTimeoutMs / 1_000} s (--ready-timeout)`);
+    return ownReason(
+      `it did not listen on a port within ${(2 * options.readyTimeoutMs) / 1_000} s (twice --ready-timeout)`,
+    );
   const error = output.reason();
   if (error === null) return ownReason(`it ended (${ended.how}) before it listened on a port`);
   return { text: error, open: kindOfError(error) };
