@@ -21,7 +21,7 @@ beforeAll(async () => {
   // The numbers of the old host's users mean others here.
   await fresh.run('for name in a b c d; do useradd --system $name; done\nrm -r /srv/shop/*');
 }, 2 * setupMs);
-afterAll(() => Promise.all([old.remove(), fresh.remove()]));
+afterAll(() => Promise.all([old.remove(), fresh.remove()]), setupMs);
 
 /** The archive, and the browser's cookies. */
 function carryOver(name: string): void {

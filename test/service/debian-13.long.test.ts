@@ -10,7 +10,7 @@ beforeAll(async () => {
   host.addOwnNode('/opt/node/bin/node');
   await host.run('apt-get install -y git\nmkdir -m 700 /private\necho secret >/private/file');
 }, setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 test("Debian's Node refuses to change its user", async () => {
   expect((await host.attempt("/usr/bin/node -e 'process.seteuid(1)'")).stderr).toContain('seteuid() disabled');
