@@ -51,8 +51,8 @@ import type { BalancerContext } from './proxy/route-request.ts';
 import { LatestWrites } from './rules/latest-writes.ts';
 import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
 import { AccessLog } from './telemetry/access-log.ts';
-import { RequestWatch } from './telemetry/request-watch.ts';
 import { Traffic, UserLoads } from './telemetry/traffic.ts';
+import { RequestWatch } from './upstream/request-watch.ts';
 import { type NodeConnections, NodeConnectionTable } from './upstream/upstream-connections.ts';
 
 export interface BalancerOptions {

@@ -1,10 +1,8 @@
 import type { SessionId } from '@limpet/core';
 import { expect, test } from 'vitest';
-import type { Downstream } from '../http/downstream.ts';
 import { SessionRequests } from './concurrency.ts';
 
 const idAt = (index: number): SessionId => `${index}`.padStart(40, 'A') as SessionId;
-const nobody = { listener: null };
 
 test('limits the requests of a session, and counts a double release once', () => {
   const sessions = new SessionRequests();
@@ -23,11 +21,11 @@ test('admits the waiting requests of a session in order, unless their time is ov
   const leave = sessions.enter(idAt(1), 1);
   const came: string[] = [];
   const waits = ['second', 'third'].map(async (name) => {
-    const done = await sessions.wait(idAt(1), 1, 60_000, nobody);
+    const done = await sessions.wait(idAt(1), 1, 60_000);
     came.push(name);
     done?.leave();
   });
-  expect(await sessions.wait(idAt(1), 1, 5, nobody)).toBeNull();
+  expect(await sessions.wait(idAt(1), 1, 5)).toBeNull();
   expect(came).toEqual([]);
   leave?.leave();
   // A new request must not overtake waiting ones.
@@ -36,22 +34,10 @@ test('admits the waiting requests of a session in order, unless their time is ov
   expect([came, [...sessions.running]]).toEqual([['second', 'third'], []]);
 });
 
-test('admits the next request when the client of a waiting one leaves', async () => {
-  const sessions = new SessionRequests();
-  const leave = sessions.enter(idAt(1), 1);
-  const client: Pick<Downstream, 'listener'> = { listener: null };
-  const gone = sessions.wait(idAt(1), 1, 60_000, client);
-  const next = sessions.wait(idAt(1), 1, 60_000, nobody);
-  client.listener?.clientLeft();
-  expect([await gone, client.listener]).toEqual([null, null]);
-  leave?.leave();
-  expect(await next).not.toBeNull();
-});
-
 test('stops counting event streams after two intervals, up to eight times the limit', async () => {
   const sessions = new SessionRequests();
   const streams = Array.from({ length: 2 }, () => sessions.enter(idAt(1), 2));
-  const page = sessions.wait(idAt(1), 2, 60_000, nobody);
+  const page = sessions.wait(idAt(1), 2, 60_000);
   sessions.beginInterval();
   expect(sessions.enter(idAt(1), 2)).toBeNull();
   sessions.beginInterval();

@@ -11,6 +11,7 @@ const tally = (node: string, fast: number, careful: number, more: Partial<NodeCo
   retries: 0,
   failovers: 0,
   exceptions: 0,
+  droppedWrites: 0,
   queueWait: { counts: [], sum: 0 },
   latency: { counts: [fast, careful], sum: fast + careful },
   ...more,

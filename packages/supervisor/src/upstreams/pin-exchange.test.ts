@@ -11,6 +11,7 @@ class Balancer implements ControlPeer {
   readonly role = 'balancer';
   readonly incarnation = 1;
   readonly isProven = true;
+  readonly takesPings = true;
   readonly seen = null;
   readonly table = new PinTable();
   readonly batches: number[] = [];

@@ -94,6 +94,7 @@ function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = reso
       incarnation: 1,
       seen: null,
       isProven: true,
+      takesPings: true,
       send: send(index),
     }),
   );
@@ -232,6 +233,7 @@ describe('upstreams', () => {
       retries: 0,
       failovers: 0,
       exceptions: 0,
+      droppedWrites: 0,
       queueWait: { counts: [], sum: 0 },
       latency: { counts: [0, 10], sum: 15 },
     };

@@ -1,6 +1,6 @@
 import type { NodeId } from '@limpet/core';
 import { statsMs } from '../limits/limits.ts';
-import type { NodeConnections } from '../upstream/upstream-connections.ts';
+import type { NodeConnections } from './upstream-connections.ts';
 
 /** A node that has requests, and has responded to none for this long, is reported as awaited. */
 export const awaitedAfterMs = 50;
