@@ -1,4 +1,5 @@
 import { constants } from 'node:os';
+import { untilFilesAreWritten } from './pending-files.ts';
 
 /** The time in which a signal that the app has sent to itself reaches its listeners. */
 const ownSignalMs = 1_000;
@@ -82,7 +83,10 @@ export class StopSignals {
     for (const signal of signals) process.removeListener(signal, ignore);
     const had = this.#last !== null && this.#last.atMs > stopBeganMs - cleanupMs ? this.#last.signal : null;
     const signal = had ?? this.#choose();
-    if (had === null && process.listenerCount(signal) === 0) process.exit(0);
+    if (had === null && process.listenerCount(signal) === 0) {
+      void untilFilesAreWritten(ownEndMs).then(() => process.exit(0));
+      return;
+    }
     const hasCleanup = had !== null || this.#countOwn(signal) > 0;
     // Unreferenced, so that an app which closes everything ends as it does under Node alone.
     setTimeout(() => {
