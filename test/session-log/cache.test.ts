@@ -8,6 +8,10 @@ describe('the session cache', () => {
     const n1 = nodeIdAt(1);
     const members = started([n1]);
     const ids: SessionId[] = [];
+    await begin(members, n1, {});
+    // A flood is a rate, so the clock stands still however slow the machine is.
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+    onTestFinished(() => clock.mockRestore());
     for (let n = 0; n < 300; n += 1) ids.push(await begin(members, n1, { n }));
     const load = vi.spyOn(SessionLog.prototype, 'load');
     onTestFinished(() => load.mockRestore());

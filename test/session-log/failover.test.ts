@@ -57,7 +57,7 @@ describe('the session log', () => {
   });
 
   test('lets nobody else serve a session until its primary has seen the view that takes it', async () => {
-    const members = started([n1, n2], { deadlineMs: 300 });
+    const members = started([n1, n2]);
     const ids = await Promise.all(Array.from({ length: 45 }, (_, at) => begin(members, n1, { n: at })));
     const fresh = members.start(n3);
     const view = members.publish(
@@ -66,7 +66,7 @@ describe('the session log', () => {
       [fresh, ...members.living.values()].filter(({ member }) => member.id !== n1),
     );
     const moved = ids.find((id) => primaryOf(rank, view, id) === n3) as SessionId;
-    await expect(read(members, moved)).rejects.toMatchObject({ code: 'LIMPET_DEADLINE' });
+    await expect(fresh.engine.open(moved, nextRequest(), 300)).rejects.toMatchObject({ code: 'LIMPET_DEADLINE' });
     engineOf(members, n1).enter(view);
     expect(await read(members, moved)).toEqual({ n: ids.indexOf(moved) });
     await expect(Promise.resolve(engineOf(members, n1).open(moved, nextRequest()))).rejects.toBeInstanceOf(LimpetError);
