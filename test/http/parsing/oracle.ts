@@ -93,6 +93,8 @@ function preview(text: string): Foreseen {
   return { served: requests.length, rest: rest === 'invalid' ? 'refused' : rest === 'incomplete' ? 'waits' : 'end' };
 }
 
+const connectionsKept = 4;
+
 /** Sends anything at all through a rig and says what is wrong with what came of it. */
 export class Oracle {
   readonly #rig: Rig;
@@ -124,6 +126,7 @@ export class Oracle {
     this.#compare(served, reading.requests);
     const refused = readAnswered(client, served, isReused);
     await this.meetVictims();
+    await this.#closeSurplus();
     return { served: served.length, refused, isOpen };
   }
 
@@ -149,6 +152,13 @@ export class Oracle {
 
   close(): void {
     for (const victim of this.#victims) victim.socket.destroy();
+  }
+
+  /** Each connection needs a victim, and the balancer opens a connection for each client. Without this, their number would keep growing. */
+  async #closeSurplus(): Promise<void> {
+    const surplus = this.#rig.upstream.open.slice(connectionsKept);
+    for (const { socket } of surplus) socket.end();
+    await until(() => surplus.every(({ isClosed }) => isClosed));
   }
 
   /** Waits until the connection says nothing more. True: it waits for more of the request. */
