@@ -20,17 +20,17 @@ function sendFor(seconds: number, rate: SendRate, pingMs: number): readonly numb
   return sent;
 }
 
-test('sends a little less than a worker that is behind has finished, and more while it keeps up', () => {
-  const sent = sendFor(6, afterPing(1_000, 500), 20);
-  expect(sent[0]).toBeGreaterThan(400);
-  expect(sent[0]).toBeLessThan(430);
-  expect(sent[5]).toBeGreaterThan(650);
+test('sends about as many as a worker that is behind has finished, and more while it keeps up', () => {
+  const sent = sendFor(4, afterPing(1_000, 500), 20);
+  expect(sent[0]).toBeGreaterThan(480);
+  expect(sent[0]).toBeLessThan(520);
+  expect(sent[3]).toBeGreaterThan(1_000);
 });
 
-test('sends less while the worker stays behind, down to half of the first limit', () => {
+test('sends less while the worker stays behind, down to half of what it had finished', () => {
   const sent = sendFor(10, afterPing(1_000, 500), 500);
-  expect(sent[1]).toBeLessThan(320);
-  expect(sent[9]).toBeCloseTo(200, -1);
+  expect(sent[1]).toBeLessThan(360);
+  expect(sent[9]).toBeCloseTo(250, -1);
 });
 
 test('limits only during an overload', () => {

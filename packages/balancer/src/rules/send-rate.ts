@@ -1,9 +1,9 @@
 /** A worker is behind if a ping takes this long, while this many requests end that the worker had read before. */
 const [behindMs, behindRequests] = [200, 64];
 /** The first limit and the lowest, as shares of the rate at which those requests have ended. That rate leaves out the time to read them. */
-const [firstShare, lowestShare] = [0.8, 0.4];
-/** A ping that shows the worker behind lowers the limit by this share. Each second of quick pings raises it by as much. */
-const stepShare = 0.1;
+const [firstShare, lowestShare] = [0.9, 0.5];
+/** A ping that shows the worker behind lowers the limit by the first share. Each second of quick pings raises it by the second. */
+const [lowerShare, raiseShare] = [0.1, 0.25];
 /** Requests may go together for at most this much of the rate. */
 const burstMs = 50;
 
@@ -32,7 +32,7 @@ export class SendRate {
     this.#adjustedAtMs = nowMs;
     if (!isOverloaded) this.#perMs = 0;
     else if (this.#perMs > 0) {
-      const step = tookMs >= behindMs ? -stepShare : (stepShare * Math.min(sinceMs, 1_000)) / 1_000;
+      const step = tookMs >= behindMs ? -lowerShare : (raiseShare * Math.min(sinceMs, 1_000)) / 1_000;
       this.#perMs = Math.max(this.#lowestPerMs, this.#perMs * (1 + step));
     } else if (ended >= behindRequests && tookMs >= behindMs) {
       this.#perMs = (firstShare * ended) / tookMs;
