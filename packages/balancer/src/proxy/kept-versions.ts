@@ -77,9 +77,7 @@ export class KeptVersionRoute {
     this.#untried = this.#untried.filter((one) => one !== versionSlot && one !== this.lookupVersionSlot);
     const [next] = this.#untried;
     if (next === undefined) return false;
-    this.lookupVersionSlot = next;
-    // The session's primary is in the user's own version.
-    this.#request.session = null;
+    this.#lookUpIn(next);
     return true;
   }
 
@@ -89,6 +87,15 @@ export class KeptVersionRoute {
     // That version has seen no session, so its cookie would replace the user's.
     if (this.lookupVersionSlot !== null) head.removeCookies();
     else if (this.#kind === 'page-load') markPage(this.#request, head, versionSlot);
+  }
+
+  /**
+   * Sends the next attempt to another version, as the request of a visitor without a session. With its session, the request would be
+   * routed to the session's primary again, which is in the version that lacks the asset.
+   */
+  #lookUpIn(versionSlot: number): void {
+    this.lookupVersionSlot = versionSlot;
+    this.#request.session = null;
   }
 
   /** The old version serves this page after all, so the move must not happen in the middle of it. */
@@ -146,15 +153,23 @@ function markPage({ settings, affinityRequest }: ProxyRequest, head: ResponseHea
   if (cookie !== null) head.addCookies([cookie]);
 }
 
-/**
- * With `--keep-old` in the configuration, a visitor without a session has the cookie before the deploy, unless the page is for caches.
- * Among machines a session does not tell the version either, and the cookie may be of a page that another machine has served.
- */
-export function markPageAhead(request: ProxyRequest, head: ResponseHead, versionSlot: number): void {
-  const { settings, session, affinityRequest } = request;
+/** Whether only the version cookie can tell, after the next deploy, from which version this user has loaded a page. */
+function needsCookieAhead({ settings, session, head }: ProxyRequest): boolean {
   const { versions, keepOldMs } = settings;
-  if (versions.hasKept || (session === null ? versions.isOpen : !versions.isShared)) return;
-  if (keepOldMs === 0 && !(versions.isShared && request.head.cookie?.includes(`${versionCookie}=`))) return;
-  if (classifyRequest(affinityRequest) !== 'page-load') return;
+  // While a version is kept, `KeptVersionRoute` sets the cookie.
+  if (versions.hasKept) return false;
+  // Beside a canary, a visitor gets the cookie when a version is chosen for them.
+  if (session === null && versions.isOpen) return false;
+  // A session tells its user's version, unless another machine may have created it.
+  if (session !== null && !versions.isShared) return false;
+  // With `--keep-old` in the configuration, the next deploy will keep this version.
+  if (keepOldMs > 0) return true;
+  // A cookie that the user already has may name the version of a page that another machine has served.
+  return versions.isShared && head.cookie?.includes(`${versionCookie}=`) === true;
+}
+
+/** Sets the version cookie on a page before a deploy needs it, unless the page is meant for shared caches. */
+export function markPageAhead(request: ProxyRequest, head: ResponseHead, versionSlot: number): void {
+  if (!needsCookieAhead(request) || classifyRequest(request.affinityRequest) !== 'page-load') return;
   if (!invitesSharedCaches(new ResponseForAffinity(head), Date.now())) markPage(request, head, versionSlot);
 }
