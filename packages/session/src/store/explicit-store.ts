@@ -77,7 +77,7 @@ export class ExplicitStore extends EventEmitter {
     if (own === null) this.#store.destroy(replaces);
     else own.replaces = replaces;
     // The new session may never be saved. One that this version cannot read then stays whole.
-    request?.watchers.push(() => {
+    request?.beforeCommit.push(() => {
       const isDue = own?.replaces && request.heldWrite === null && (!isUnreadable || request.hasDestroyed(id));
       if (isDue && !request.hasDestroyed(replaces)) this.#store.destroy(replaces);
     });

@@ -115,11 +115,11 @@ export class SessionStore implements RequestStore {
   set(sid: string, session: StoredSession, callback?: StoreCallback, { generation, skipped }: SetOptions = {}): void {
     const request = this.#requestOf(session);
     this.#write(request, sid, callback, (id) => {
-      if (session?.[generationAttribute] !== undefined) request?.keepKey(id);
+      if (session?.[generationAttribute] !== undefined) request?.returnTo(id);
       const base = this.#baseFor(request, id, sid, session);
       // As in a memory store, the later of two objects that one request sets stays whole.
-      const isWhole = request?.overwritten === id;
-      if (request !== null && this.#overwrite(request, id, session)) request.overwritten = id;
+      const isWhole = request?.overwrittenId === id;
+      if (request !== null && this.#overwrite(request, id, session)) request.overwrittenId = id;
       const write = this.#prepare(request, session, base, isWhole);
       write.generation = generation ?? write.generation;
       write.skipped = skipped;

@@ -31,36 +31,67 @@ interface Failure {
 /** A response waits for the calls that callbacks make, and for theirs, up to this depth. An app may poll its store for ever. */
 const callbackDepthMax = 8;
 
-/** The calls that one request makes on one store. The gate holds its response until they are done, and refuses it if one has failed. */
+/** Whether the request's calls on the store count as its own. Each value can only give way to a later one. */
+type Membership =
+  /** It has made no call yet, so the gate does not know of this store. */
+  | 'free'
+  /** The gate waits for its calls. */
+  | 'joined'
+  /** Its handler is done. Later calls count as made outside any request. */
+  | 'over';
+
+/** How far the response has come. It is independent of `Membership`: a handler may go on calling the store after it has responded. */
+type ResponsePhase =
+  /** The handler runs, and nothing has been sent. */
+  | 'running'
+  /** Inside `res.end()`, where the middleware saves the session. The phase returns to `running` unless the response leaves in that call. */
+  | 'ending'
+  /** The first commit point has passed, so the head may be on its way. */
+  | 'sending';
+
+/**
+ * The calls that one request makes on one store. A commit point is a moment at which bytes of the response are about to leave the worker.
+ * There the gate calls `reach`, which holds the bytes back until the calls are done, and refuses the response if one has failed.
+ */
 export class StoreRequest implements Participant, Caller {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
   readonly context: StoreContext;
+
+  // ——— Written by `call-order.ts`, which makes the request's calls finish in the order in which it has made them ———
+
+  /** Resolves when the request's latest call has called back; null if no call is pending. */
+  last: Promise<void> | null = null;
+  /** The request's pending call on all sessions, such as `clear`, for which its later calls wait. */
+  barrier: Promise<unknown> | null = null;
+
+  // ——— Written by the store ———
+
   /** The object that has `session`: the request, or the framework's own. Null until the store's middleware runs. */
   owner: { readonly session?: unknown } | null = null;
-  last: Promise<void> | null = null;
-  barrier: Promise<unknown> | null = null;
   /** What the request has read last of its own session. */
   lastRead: Base | null = null;
   /** The write that the middleware has made in `res.end()`. It waits for the response, so that both are in one commit. */
   heldWrite: StoreWrite | null = null;
-  /** Run before each commit point. */
-  readonly watchers: (() => void)[] = [];
+  /** The id of the request's own session, once the app has passed `store.set` another object for it than the middleware's. */
+  overwrittenId: SessionId | null = null;
+  /** These run before each commit point. */
+  readonly beforeCommit: (() => void)[] = [];
+
+  // ——— Its own state ———
+
   readonly #store: RequestStore;
+  /** False under plain `node`, where no gate holds the response back. */
   readonly #isGated: boolean;
-  /** The current one is last. */
+  /** The sessions that the middleware has opened or generated for this request. The current one is last. */
   readonly #own: OwnSession[] = [];
   readonly #shared: SharedSession[] = [];
   /** The sessions that this request has destroyed; null stands for all. */
   readonly #destroyed: (SessionId | null)[] = [];
-  /** Its own session, once it has set that from another object than the middleware's. */
-  overwritten: SessionId | null = null;
   #failures: readonly Failure[] = [];
   #hasWritten = false;
-  /** `free`: it has made no call yet. `over`: later calls count as made outside a request. */
-  #state: 'free' | 'joined' | 'over' = 'free';
-  /** `ending`: inside `res.end()`. `sending`: the first commit point has passed. */
-  #phase: 'running' | 'ending' | 'sending' = 'running';
+  #membership: Membership = 'free';
+  #phase: ResponsePhase = 'running';
   /** Set while the client has gone and the handler is still running. */
   #finish: (() => void) | null = null;
 
@@ -77,14 +108,14 @@ export class StoreRequest implements Participant, Caller {
 
   /** Makes the gate wait for this request's calls. `id`: the session that the client has presented. */
   join(id: SessionId | null): void {
-    if (this.#state !== 'free') return;
-    this.#state = 'joined';
+    if (this.#membership !== 'free') return;
+    this.#membership = 'joined';
     if (this.#isGated) joinGate(this.context, this, id);
     else this.res.once('close', () => this.end());
   }
 
   get isOver(): boolean {
-    return this.#state === 'free' ? (this.context.isOver ?? this.res.writableEnded) : this.#state === 'over';
+    return this.#membership === 'free' ? (this.context.isOver ?? this.res.writableEnded) : this.#membership === 'over';
   }
 
   get current(): OwnSession | null {
@@ -120,8 +151,11 @@ export class StoreRequest implements Participant, Caller {
     return own;
   }
 
-  /** The ids that the middleware has generated since this one are generations of its session, and no keys. */
-  keepKey(id: SessionId): void {
+  /**
+   * Makes the session `id` the current one again. At a sign-in, @fastify/session from 11.2 on asks for a new id, but uses it only as a label
+   * inside the session, and goes on saving under `id`. The ids that it has asked for since then thus name no session, and replace none.
+   */
+  returnTo(id: SessionId): void {
     const at = this.#own.findIndex((own) => own.id === id);
     if (at >= 0) for (const own of this.#own.splice(at + 1)) own.replaces = null;
   }
@@ -203,11 +237,12 @@ export class StoreRequest implements Participant, Caller {
 
   get hasOnlyRead(): boolean {
     const isQuiet = this.heldWrite === null && this.last === null && this.context.keyed === null;
-    return isQuiet && this.watchers.length + this.#shared.length === 0 && this.current?.logged === 'nothing';
+    return isQuiet && this.beforeCommit.length + this.#shared.length === 0 && this.current?.logged === 'nothing';
   }
 
+  /** At a commit point: stores what is still unsaved, waits for the pending calls, and says whether the response may leave. */
   reach(response: Uint8Array | null): PendingVerdict {
-    for (const watcher of this.watchers) watcher();
+    for (const step of this.beforeCommit) step();
     for (const { stored } of this.#shared) for (const object of stored) if (object.request === this) object.save();
     // express-session could never again read a session that has no JSON.
     if (this.res.writableEnded || this.#jsonError() === null) this.#store.saveUnsaved(this);
@@ -234,7 +269,7 @@ export class StoreRequest implements Participant, Caller {
       clearTimeout(timer);
       this.#finish = null;
       const verdict = this.#phase === 'sending' ? safe : this.reach(null);
-      this.#state = 'over';
+      this.#membership = 'over';
       for (const session of this.#shared) {
         session.running.delete(this);
         session.stored = session.stored.filter(({ request }) => request !== this);
@@ -254,6 +289,7 @@ export class StoreRequest implements Participant, Caller {
     for (let depth = 0; depth < callbackDepthMax && this.last !== null; depth += 1) await this.last;
   }
 
+  /** The verdict, once no call is pending. The first one also logs the request, for a retry. */
   #conclude(response: Uint8Array | null): PendingVerdict {
     const refusal = this.#refusal();
     if (this.#phase === 'sending') return refusal ?? safe;
