@@ -52,7 +52,10 @@ class NodeCounter {
 export class Traffic {
   readonly #byNode = new Map<string | null, NodeCounter>();
 
-  /** Once for each request, when its response is over. `beganMs`: when all of its head was here. `route` null: no node was asked. */
+  /**
+   * Call it once for each request, when its response is over. `beganMs` is when the request's head was complete. `route` is null if the
+   * balancer has responded without asking a node.
+   */
   record(lane: ParserKind, { status, sinceMs }: ResponseStats, route: RouteSummary | null, beganMs: number): void {
     const counts = this.#counterOf(route?.attempts.node ?? null);
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
@@ -82,19 +85,21 @@ export class Traffic {
   read(loads: ReadonlyMap<string, InFlightLoad>): readonly NodeCounters[] {
     const nodes = new Set<string | null>([...this.#byNode.keys(), ...loads.keys()]);
     return [...nodes].map((node) => {
-      const { codes, counters } = this.#byNode.get(node) ?? nothing;
+      const { codes, counters } = this.#byNode.get(node) ?? uncounted;
       return { node, ...(loads.get(node ?? '') ?? idle), codes, ...readCounters(counters) };
     });
   }
 }
 
-const nothing = new NodeCounter();
+/** For a node that has requests in flight, but has finished none. */
+const uncounted = new NodeCounter();
 const idle: InFlightLoad = { inFlight: 0, tunnels: 0 };
 
 const sampleMs = 50;
 /** Decay factor per report: an idle user is forgotten after about 20 s. */
 const decay = 0.8;
-const least = 0.01;
+/** A user with fewer requests in flight than this, on average, is forgotten. */
+const loadMin = 0.01;
 const usersMax = 50_000;
 const reportedMax = 100;
 
@@ -131,7 +136,7 @@ export class UserLoads {
     const loads = [...this.#seen].map(([family, count]): UserLoad => ({ family, load: count / samples }));
     this.#samples *= decay;
     for (const [family, count] of this.#seen) {
-      if (count * decay < least * samples) this.#seen.delete(family);
+      if (count * decay < loadMin * samples) this.#seen.delete(family);
       else this.#seen.set(family, count * decay);
     }
     return loads.sort((a, b) => b.load - a.load).slice(0, reportedMax);

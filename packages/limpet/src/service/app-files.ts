@@ -17,6 +17,7 @@ import { accountOf, asUser, tryProgram } from './machine.ts';
 
 /* Finds the files in an app's folder that belong to the installation, and not to the code. All paths are relative to that folder. */
 
+/** This pattern and `dataFolderPattern` match one name of a path. */
 export const uploadsPattern = /^uploads?$/i;
 /** Apps keep data in folders of these names, but some keep code or fixtures there. */
 export const dataFolderPattern =
@@ -132,17 +133,21 @@ export function hasProgram(place: string): boolean {
 /** Whether it is known that git does not track the files of a folder. */
 type IsOutsideGit = (folder: string) => boolean;
 
+/**
+ * Whether the app writes its data into this folder. The name makes it a candidate. A served folder of uploads then counts unless git tracks
+ * code in it. Any other counts only if it has no code, and git tracks nothing in it.
+ */
 function isDataFolder(root: string, path: string, tracked: readonly string[], isOutsideGit: IsOutsideGit): boolean {
   const [name, above] = [basename(path), dirname(path)];
   const isAtTop = above === '.';
   const isUploads = uploadsPattern.test(name);
   // Further down, a name such as db or files is more often a part of the code.
   if (!isUploads && !(isAtTop && dataFolderPattern.test(name))) return false;
-  const pushed = tracked.filter((file) => isInside(file, path));
+  const trackedInside = tracked.filter((file) => isInside(file, path));
   // Users may upload scripts to public/uploads, but src/uploads has the code that takes them.
   const isServed = isAtTop || /(?:public|static)$/.test(above);
-  if (isUploads && isServed) return !pushed.some((file) => sourcePattern.test(file));
-  return pushed.length === 0 && !hasSource(join(root, path)) && isOutsideGit(path);
+  if (isUploads && isServed) return !trackedInside.some((file) => sourcePattern.test(file));
+  return trackedInside.length === 0 && !hasSource(join(root, path)) && isOutsideGit(path);
 }
 
 interface FoundFiles {

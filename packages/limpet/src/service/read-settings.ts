@@ -15,21 +15,27 @@ const moduleTimeoutMs = 60_000;
 const printExport = `const { default: values = null } = await import(process.argv[1]);
 process.stdout.write('\\n' + JSON.stringify(values), () => process.exit());`;
 
-/** Who can change a file that root does not trust: its owner, or else the owner of a folder above it, or else anybody. */
-function findWriter(path: string, folderUid: number): Account {
-  const owners = [statOf(path)?.uid ?? 0, folderUid];
-  return accountOf(owners.find((uid) => uid !== 0) ?? nobodyUid);
-}
+/** With whose rights the file is read. The loader of `this process` refuses a file that it does not trust. */
+type Reader = Account | 'this process';
 
 /**
- * The service's user reads the file. If there is no such user yet, or the file is closed to that user, root reads a file that it trusts,
- * and whoever can change any other file reads that. This process refuses an untrusted file itself.
+ * The user who can change a file that root does not trust. `untrustedUid` owns the part of the path that root objects to. If root owns both
+ * that part and the file, their mode lets others write, and the user `nobody` stands for all of those.
  */
-function chooseReader(path: string, account: Account | null): Account | 'this process' {
+function findWriter(path: string, untrustedUid: number): Account {
+  const fileUid = statOf(path)?.uid ?? 0;
+  if (fileUid !== 0) return accountOf(fileUid);
+  return accountOf(untrustedUid === 0 ? nobodyUid : untrustedUid);
+}
+
+/** Root must not run or follow what another user can change, so it leaves the reading to somebody with fewer rights wherever it can. */
+function chooseReader(path: string, account: Account | null): Reader {
   if (!isRoot()) return 'this process';
   if (account !== null && account.uid !== 0 && may(account, '-r', path)) return account;
+  // The service has no user of its own yet, or the file is closed to that user.
   const untrusted = findUntrusted(path);
   if (untrusted === null) return 'this process';
+  // Whoever can change the file gains nothing when it is read with their own rights.
   const writer = findWriter(path, untrusted.uid);
   return may(writer, '-r', path) ? writer : 'this process';
 }

@@ -23,28 +23,36 @@ export interface ChosenInstallation {
 
 export const ownInstallation = (): Installation => readCopy(packageFiles.manifest);
 
-/** From this contract on, `session()` and the adapters of a copy work in the workers of every other copy with the same version. */
+/** The first contract with which a copy's `session()` and adapters can run in the workers of another copy. */
 const sharedRuntimeContract = 2;
-/** Earlier versions whose `session()` and adapters work in this version's workers. */
+/** The earlier releases whose `session()` and adapters work in this release's workers. */
 const sharedRuntimeVersions: readonly string[] = ['0.1.0', '0.2.0', '0.3.0'];
 
+/** Whether the workers of the app's copy can talk to this command's supervisor. */
+const canProvideWorkers = (app: Installation, own: Installation): boolean =>
+  app.preload !== null && app.contract === own.contract;
+
+/** Whether the `session()` and the adapters that the app imports from its copy work inside this command's workers. */
+function canRunInOwnWorkers(app: Installation, own: Installation): boolean {
+  const isKnownVersion = app.version === own.version || sharedRuntimeVersions.includes(app.version);
+  const contract = app.contract ?? 0;
+  return isKnownVersion && contract >= sharedRuntimeContract && contract <= (own.contract ?? 0);
+}
+
 /**
- * Workers use the installation that the app imports, so that `session()` and the worker runtime are the same code. They use this command's
- * own if the app's has another contract, or no preload: a build that traces imports (Next, Nitro) copies only the files that the app
- * imports. Throws LIMPET_OTHER_COPY if neither works.
+ * Chooses which copy of Limpet runs in the workers, if the app imports another copy than that of this command. The app's copy comes first,
+ * because `session()` and the worker are then the same code. It may lack a worker, though: a build that traces imports (Next, Nitro) copies
+ * only the files that the app imports. Throws LIMPET_OTHER_COPY if neither copy will do.
  */
 export function chooseInstallation(appFile: string, own: Installation): ChosenInstallation {
   const found = findCopy(appFile);
   if (found === null || found.preload === own.preload) return { preload: null, notice: null };
   const isSameVersion = found.version === own.version;
-  if (found.contract === own.contract && found.preload !== null) {
+  if (canProvideWorkers(found, own)) {
     const notice = `the workers run the app's own limpet ${found.version} (${found.folder}); this command is ${own.version}`;
     return { preload: found.preload, notice: isSameVersion ? null : notice };
   }
-  const contract = found.contract ?? 0;
-  const isShared = isSameVersion || sharedRuntimeVersions.includes(found.version);
-  if (isShared && contract >= sharedRuntimeContract && contract <= (own.contract ?? 0))
-    return { preload: null, notice: null };
+  if (canRunInOwnWorkers(found, own)) return { preload: null, notice: null };
   const versionOf = (copy: Installation): string =>
     isSameVersion ? `${copy.version}, internal protocol ${copy.contract ?? 'unknown'}` : copy.version;
   throw new LimpetError('LIMPET_OTHER_COPY', {
