@@ -33,7 +33,7 @@ const groups = {
   deploy: ['drainTime', 'stopTimeout', 'killTimeout', 'keepOld', 'keepDeploy', 'versionHeader', 'versionCookie'],
   failures: ['deadline', 'replayable', 'keyLife', 'hangKill', 'maxMemory', 'orphanTimeout', 'errorPages'],
   sessions: ['idle', 'absolute', 'adoptSessions', 'cookie', 'hostCookie', 'sessionHeader', 'secretFile'],
-  storage: [...restOf(sessionLogOptions), 'storeTrouble', 'connectRedis', 'allMachines'],
+  storage: [...restOf(sessionLogOptions), 'storeTrouble', 'connectRedis', 'allMachines', 'copies'],
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol'],
   load: ['balancers', 'rebalance', 'lane'],
@@ -43,7 +43,6 @@ const groups = {
   upstreams: restOf(poolOptions),
   pools: ['pools'],
   presets: ['preset'],
-  older: ['copies'],
 };
 
 for (const name of optionNames) {
@@ -63,6 +62,8 @@ const guides = {
   keepOld: '[Keep open tabs working](deploys.md#keep-open-tabs-working)',
   keepDeploy: '[After a stop or a reboot](deploys.md#after-a-stop-or-a-reboot)',
   replayable: '[Replayable routes](guarantees.md#replayable-routes)',
+  idle: '[Limits](sessions.md#limits)',
+  absolute: '[Limits](sessions.md#limits)',
   hangKill: '[A node is suspect](troubleshooting.md#a-node-is-suspect)',
   maxMemory: '[Memory grows](troubleshooting.md#memory-grows)',
   errorPages: '[Error pages](http.md#error-pages)',
@@ -81,6 +82,22 @@ const guides = {
   upstreamPath: '[Pools, paths and headers](#pools-paths-and-headers)',
 };
 
+/**
+ * The column "default" gives what an unchanged app with express-session gets. For these options that is not simply the default value, which
+ * each function takes as its argument.
+ */
+const defaults = {
+  idle: (value) => `14 days with express-session; ${value} with Limpet's own sessions`,
+  absolute: (value) => `none with express-session; ${value} with Limpet's own sessions`,
+  cookie: (value) => `the app's own name with express-session; ${value} with Limpet's own sessions`,
+  hangKill: (value) => `${value}; never for a cluster's only node`,
+  deadline: (value) => `${value}, and longer while no node is ready`,
+  stopTimeout: () => '`6s`; `60s` in a service',
+  writeStall: () => 'one hour; 30 s in a shortage',
+  sessionLogBytes: () => 'a quarter of the memory',
+  log: () => '`pretty` on a terminal, otherwise `json`',
+};
+
 /** The page explains times, sizes and names once, so their examples are left out. */
 const allowedOf = (reader) =>
   reader.allowed
@@ -91,9 +108,10 @@ const allowedOf = (reader) =>
 
 /** One table row for each key; `names` formats the first column. */
 function table(fields, names) {
-  const rows = Object.entries(fields).map(([name, { reader, byDefault, isRequired, means, effect, guide }]) => {
+  const rows = Object.entries(fields).map(([name, field]) => {
+    const { reader, byDefault, isRequired, means, effect, guide, formatDefault = (value) => value } = field;
     const unset = isRequired ? 'required' : '';
-    const given = byDefault ? code(byDefault) : unset;
+    const given = formatDefault(byDefault ? code(byDefault) : unset);
     const text = guide ? `${cell(means.split(/(?<=\.) (?=[A-Z])/)[0])} See ${guide}.` : cell(`${means} ${effect}`);
     return `| ${names(name)} | ${given} | ${cell(allowedOf(reader))} | ${text} |`;
   });
@@ -104,7 +122,12 @@ const flagName = (name) => code(flagOf(namesOf(name)[0]));
 const oneName = (name) => code(name);
 
 const optionTable = (names) =>
-  table(Object.fromEntries(names.map((name) => [name, { ...options[name], guide: guides[name] }])), flagName);
+  table(
+    Object.fromEntries(
+      names.map((name) => [name, { ...options[name], guide: guides[name], formatDefault: defaults[name] }]),
+    ),
+    flagName,
+  );
 
 const secondNameRows = () =>
   optionNames
@@ -127,10 +150,14 @@ function stickinessTable() {
   return table(Object.fromEntries(fields), oneName);
 }
 
-export const configurationPage = () => `# Options
+export const configurationPage = () => `<!-- npm run docs writes this page from the table of options. -->
+
+# Options
 
 You can give each option as a flag (\`--admin-port\`), as an environment variable (\`LIMPET_ADMIN_PORT\`), or as a key of [the configuration file](#the-file) (\`adminPort\`).
 A flag overrides the variable, the variable overrides the file, and the file overrides a [preset](#presets). [Values](#values) says how to write times, sizes and lists.
+
+The column "default" gives what an app with express-session gets. The same goes for @fastify/session.
 
 ## The first ten
 
@@ -253,32 +280,21 @@ ${optionTable(groups.monitor)}
 
 ${optionTable(groups.clientLimits)}
 
-## Older names and constant values
+## Other names
 
-Limpet keeps these so that existing settings and programs go on working. You need none of them for a new setup.
+Some options have a second name, which \`limpet check --json\` uses. It works as a flag, a variable and a key too.
 
-| older name | is the same as |
+| other name | is the same as |
 |---|---|
 ${secondNameRows()}
-
-The older names also work as variables and as keys, and \`limpet check --json\` uses them.
-
-\`--copies\` matters only with the value 1, because no buddy holds a copy of a session:
-
-${optionTable(groups.older)}
-
-| where | value that never changes |
-|---|---|
-| the metrics | \`limpet_unprotected_sessions\` is 0, and so is \`limpet_sessions_bytes\` for the role \`buddy\` |
-| the JSON of commands and of the admin API | \`unprotected\` is 0, \`next\` and \`movesTo\` are null, and \`moving.phase\` is \`handing over\` |
-
-\`npm run docs\` writes this page from Limpet's table of options.
 `;
 
 const upstreamsHeading = '\n## Options\n';
 
 /** `page` with new tables from the heading "Options" on. */
 export const backendsPage = (page) => `${page.split(upstreamsHeading)[0]}${upstreamsHeading}
+<!-- npm run docs writes the rest of this page from the table of options. -->
+
 You give these like [all other options](configuration.md). They apply to the upstreams of \`--upstream\`, and are the defaults of every pool.
 
 ${optionTable([...groups.upstreams, ...groups.pools])}
@@ -312,8 +328,6 @@ ${table(versionsShape.fields, oneName)}
 Give \`off\`, a path, or an object with these keys:
 
 ${table(healthCheckShape.fields, oneName)}
-
-\`npm run docs\` writes these tables from Limpet's table of options.
 `;
 
 export const schemaFile = () => `${JSON.stringify(configSchema, null, 2)}\n`;

@@ -1,7 +1,7 @@
 // Writes docs/errors.md from the tables in packages/core/src/errors; test/house/errors-page.test.ts compares.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { errorTable, warningTable } from '@limpet/core';
+import { warningTable } from '@limpet/core';
 import { code } from './markdown-text.mjs';
 
 /** The errors whose message cannot name the remedy, mostly because the site's visitors read it. */
@@ -36,14 +36,20 @@ const remedies = [
   ],
   [
     ['LIMPET_OVERLOADED'],
-    'Requests arrive [faster than the app serves them](http.md#crowds-and-overload), or have reached [a fixed limit](http.md#limits) of the balancer.',
+    'Requests arrive [faster than the app serves them](http.md#crowds-and-overload), or the balancer has [no connection left](http.md#limits) for them.',
   ],
   [
     ['LIMPET_NODE_FULL', 'LIMPET_NOT_KEPT'],
     'There are too many sessions, or one is too large. Raise [the limit](sessions.md#limits) that the output names.',
   ],
   [
-    ['LIMPET_BODY_TOO_LARGE', 'LIMPET_HEADERS_TOO_LARGE', 'LIMPET_TARGET_TOO_LONG', 'LIMPET_REQUEST_TIMEOUT'],
+    [
+      'LIMPET_BODY_TOO_LARGE',
+      'LIMPET_CHUNK_EXTENSIONS',
+      'LIMPET_HEADERS_TOO_LARGE',
+      'LIMPET_TARGET_TOO_LONG',
+      'LIMPET_REQUEST_TIMEOUT',
+    ],
     'The request has exceeded [a limit on clients](configuration.md#client-limits). `limpet status` names the option.',
   ],
   [
@@ -54,22 +60,40 @@ const remedies = [
     ['LIMPET_SESSION_SCHEMA'],
     'The session has a schema number that this version of the app [does not read](deploys.md#sessions-of-two-versions).',
   ],
+  [
+    ['LIMPET_GONE', 'LIMPET_SESSION_GONE'],
+    'Another request of the same user has signed out, or has signed in and so got a new session, while this one was running.',
+  ],
+  [
+    ['LIMPET_ROUTE_LOCKED'],
+    "The user's other requests have held [the lock of this route](sessions.md#parallel-requests) for too long.",
+  ],
+  [
+    ['LIMPET_DEADLINE'],
+    'A node or [an external store](stores.md#when-redis-fails) has not replied within `--deadline`. `limpet status` shows which.',
+  ],
+  [
+    [
+      'LIMPET_BAD_REQUEST',
+      'LIMPET_METHOD',
+      'LIMPET_METHOD_UNKNOWN',
+      'LIMPET_EXPECTATION',
+      'LIMPET_HTTP_VERSION',
+      'LIMPET_WEBSOCKET_VERSION',
+      'LIMPET_LOOP',
+    ],
+    'The balancer [refuses such requests](http.md#what-is-refused).',
+  ],
   [['LIMPET_NO_POOL'], "No [pool](backends.md#pools-paths-and-headers) matches the request's host and path."],
 ];
 
-/** One row for each status, and for whether a retry can help. */
-function formatCodeRows(table) {
-  const rows = new Map();
-  for (const [name, { status, retryable }] of Object.entries(table).sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const head = `${status ?? 'none'} | ${retryable ? 'yes' : 'no'}`;
-    rows.set(head, [...(rows.get(head) ?? []), code(name)]);
-  }
-  return [...rows.keys()].sort().map((head) => `| ${head} | ${rows.get(head).join(', ')} |`);
-}
+export const errorsPage = () => `<!-- npm run docs writes this page, with scripts/write-errors.mjs. -->
 
-export const errorsPage = (table) => `# Errors
+# Errors
 
-Every error has a stable code, such as \`LIMPET_PORT_IN_USE\`, and most messages say what to do. A program finds the code in \`error.code\` of a \`LimpetError\`, in the output of a command with \`--json\`, and in the JSON body of an error response.
+Every error has a stable code, such as \`LIMPET_PORT_IN_USE\`, and most messages say what to do. This page explains the others.
+
+A program finds the code in \`error.code\` of a \`LimpetError\`, in the output of a command with \`--json\`, and in the JSON body of an error response. The header [\`Limpet-Outcome\`](guarantees.md#outcomes) tells a client whether it may send its request again.
 
 ## Errors whose message names no remedy
 
@@ -88,15 +112,7 @@ These warnings appear in a worker's output and in \`process.on('warning')\`.
 ${Object.entries(warningTable)
   .map(([name, cause]) => `| ${code(name)} | ${cause} |`)
   .join('\n')}
-
-## All codes
-
-| HTTP status | trying again can help | codes |
-|---|---|---|
-${formatCodeRows(table).join('\n')}
-
-\`npm run docs\` writes this page from the code.
 `;
 
 const file = fileURLToPath(new URL('../docs/errors.md', import.meta.url));
-if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(file, errorsPage(errorTable));
+if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(file, errorsPage());

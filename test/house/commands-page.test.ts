@@ -16,9 +16,15 @@ describe('the page of commands', () => {
       const section = page.split(`\n### limpet ${name}\n`)[1]?.split('\n##')[0];
       if (section === undefined) return [name];
       return flags
-        .filter(({ flag }) => !new RegExp(`\`${flag}[ \`]`).test(section))
+        .filter(({ flag }) => flag !== '--json' && !new RegExp(`\`${flag}[ \`]`).test(section))
         .map(({ flag }) => `${name} ${flag}`);
     });
     expect(missing).toEqual([]);
+  });
+
+  test('names exactly the commands that lack --json', () => {
+    const named = /Only (.+) lack that flag/.exec(page)?.[1]?.match(/\w+(?=`)/g);
+    const lacking = commands.filter(({ flags }) => !flags.some(({ flag }) => flag === '--json'));
+    expect(named).toEqual(lacking.map(({ name }) => name));
   });
 });

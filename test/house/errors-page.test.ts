@@ -8,12 +8,13 @@ import { listSources } from '../support/sources.ts';
 describe('the table of errors', () => {
   test('is on the page as `npm run docs` writes it', () => {
     const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
-    expect(page).toBe(errorsPage(errorTable));
+    expect(page).toBe(errorsPage());
   });
 
-  test('has exactly the codes that the page names', () => {
-    const named = new Set(errorsPage(errorTable).match(/LIMPET_\w+/g));
-    expect([...named].sort()).toEqual(Object.keys({ ...errorTable, ...warningTable }).sort());
+  test('has every code that the page names', () => {
+    const named: readonly string[] = errorsPage().match(/LIMPET_\w+/g);
+    expect(named.filter((code) => !(code in errorTable || code in warningTable))).toEqual([]);
+    expect(named).toEqual(expect.arrayContaining(Object.keys(warningTable)));
   });
 
   test('has no unused code', () => {

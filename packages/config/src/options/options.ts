@@ -119,7 +119,7 @@ const table = {
     byDefault: '2',
     takes: 'stop',
     means:
-      'Number of nodes that are assigned to each session with --store buddy: one primary, and the rest as buddies, which read the session from the session log when the primary dies.',
+      'Number of nodes that are assigned to each session with --store buddy: its primary, and the buddies that can take it over.',
     effect: 'With 1, a session ends when its node dies. With 2 or 3, sessions survive any number of crashes.',
   },
   cookie: {
@@ -136,7 +136,7 @@ const table = {
     byDefault: 'false',
     takes: null,
     means:
-      'Adds the prefix __Host- to the session cookie, so browsers accept it only from this host, over TLS, for all paths.',
+      'Adds the prefix __Host- to the cookie of --cookie, so browsers accept it only from this host, over TLS, for all paths.',
     effect:
       'Other subdomains and plain HTTP connections then cannot plant a session cookie. If you turn this option on or off, all users are signed out.',
   },
@@ -188,7 +188,7 @@ const table = {
     means:
       'PEM file with a TLS certificate, followed by its chain. You can give the flag several times. Each client gets the certificate for the host name that it requests.',
     effect:
-      'The port then serves HTTPS and session cookies are Secure. Limpet reloads the files when they are replaced.',
+      "The port then serves HTTPS, and Limpet's own cookies are Secure. The cookie of express-session keeps the app's settings. Limpet reloads the files when they are replaced.",
   },
   tlsKey: {
     reader: paths,
@@ -357,7 +357,7 @@ const table = {
     byDefault: '10m',
     takes: 'restart',
     means: 'Workers and balancers exit after this long without a supervisor; with 0 they never do.',
-    effect: 'If you restart the supervisor within this time, users notice nothing.',
+    effect: 'If you run limpet start again within this time, it takes them over, and users notice nothing.',
   },
   nodeArgs: {
     reader: words,

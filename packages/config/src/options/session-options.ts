@@ -58,7 +58,7 @@ export const sessionLogOptions = {
     means:
       'With `on`, Limpet saves the sessions in the run directory when you stop the cluster, and loads them when you start it again.',
     effect:
-      'With `off`, all sessions end when you stop the cluster. Even with `off`, a running cluster has its session log on disk if you set --session-log, or if the machine has no /dev/shm.',
+      'With `off`, all sessions end when you stop the cluster. Even with `off`, a running cluster has its session log on disk if you set --session-log or --session-sync, or if the machine has no /dev/shm.',
   },
   sessionLog: {
     reader: path('<dir>'),

@@ -57,11 +57,15 @@ export function findUpstream({ nodes, pools }: Pick<Status, 'nodes' | 'pools'>, 
   return null;
 }
 
+/** Ends the help of each command that takes a session id. */
+export const sessionIdAdvice =
+  'A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.';
+
 /** Flags of the commands that start a version of the app beside the present one. */
 export const versionFlags: readonly CommandFlag[] = [
   flag(
     '--cwd <folder>',
-    'Working directory of the version. Default: that of limpet start, or the same place in the new release behind a link.',
+    'Working directory of the version. Default: that of limpet start. If that is inside a link such as current, each version works in its own release.',
   ),
   flag(
     '--env-file <file>',

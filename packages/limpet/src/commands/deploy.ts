@@ -31,7 +31,7 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'How long the users take to move. Default: 30s. With --keep-old, it is the time in which errors lead to a rollback. With one node, 0s spares requests the wait, but the new process starts beside the old one, and misses what that saves to files afterwards.',
+      'How long the deploy takes. Limpet moves the users over this time, and rolls back if the new version fails in it. Default: 30s. With one node, leave it out if the app keeps data in memory or in files, because it starts the new process beside the old one.',
     ),
     flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
     ...versionFlags,
@@ -114,7 +114,7 @@ export const rollback = clientCommand({
   usage: 'rollback [--json]',
   summary: 'goes back to the version that a deploy has kept, or is just replacing',
   about:
-    'Makes the version that the last deploy with --keep-old has kept the main one again. All users return to it at once, with their latest data, and the nodes of the new version stop. During a deploy of a single node, it ends the new process and then starts the old version again. If no version is kept, deploy the old file instead.',
+    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy with --keep-old keeps the previous version, and during a deploy with one node. To end any other deploy that is under way, run limpet canary recall with the name of the new version. At any other time, deploy the old file again.',
   examples: [['limpet rollback', 'within the time of --keep-old']],
   async run(call) {
     const ask = await connect(call);

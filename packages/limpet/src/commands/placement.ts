@@ -1,5 +1,5 @@
 import { clientCommand, connect, jsonFlag, usageError } from '../command-line/command.ts';
-import { readDestination, readSecretArgument, readTarget } from '../command-line/flag-values.ts';
+import { readDestination, readSecretArgument, readTarget, sessionIdAdvice } from '../command-line/flag-values.ts';
 import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
 import { count } from '../output/units.ts';
 
@@ -45,7 +45,7 @@ export const weight = clientCommand({
   usage: 'weight <node|upstream> <number> [--json]',
   summary: 'gives a node or upstream more or fewer users than the others',
   about:
-    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream it is the share of new users, and may be 0. The weight survives a restart of the supervisor.',
+    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream it is the share of new users, and may be 0. Limpet remembers the weight until you change it.',
   words: [2, 2],
   wordName: 'a node or upstream and its weight',
   examples: [
@@ -72,8 +72,7 @@ export const move = clientCommand({
   name: 'move',
   usage: 'move <cookie or id> --to <node|version|home> [--json]',
   summary: "puts one user's sessions on a node or a version of the app",
-  about:
-    "Moves the user's sessions, then their requests. The assignment survives sign-in, sign-out and restarts of nodes and supervisor. While the node is down, another node with the same version serves the user. --to home removes the assignment. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
+  about: `Moves one user, with their sessions, to a node or a version. The user stays there after a sign-in, a sign-out or a restart of the node, until you stop the cluster. While the node is down, another node with the same version serves the user. --to home undoes the move. ${sessionIdAdvice}`,
   words: [1, 1],
   wordName: 'a cookie or an id',
   flags: [{ flag: '--to', kind: 'value', placeholder: '<place>', means: 'A node, a version, or home.' }, jsonFlag],

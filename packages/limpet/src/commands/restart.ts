@@ -9,13 +9,18 @@ import { count } from '../output/units.ts';
 export const restart = clientCommand({
   name: 'restart',
   usage: 'restart [<node>] [--json]',
-  summary: 'restarts one node, or all in turn, without losing a request',
+  summary: 'restarts one node, or all in turn, while the site goes on serving',
   about:
-    'Drains the node and starts it again. Without a node, it restarts all nodes, each after the previous one has its sessions back, so changed code is loaded without a failed request. It then also follows the link through which the app was named, such as current. If a node does not start, the command stops there and fails, and the other nodes keep running. The restart continues if the supervisor is replaced.',
+    'Drains the node and starts it again. Without a node, it restarts all nodes, each after the previous one has its sessions back, and so loads changed code. Running requests have --drain-time to finish. It then also follows the link through which the app was named, such as current. If a node does not start, the command stops there and fails, and the other nodes keep running.',
   words: [0, 1],
   wordName: 'a node',
   flags: [
-    { flag: '--rolling', kind: 'switch', placeholder: '', means: 'All nodes, one after the other, as without a node.' },
+    {
+      flag: '--rolling',
+      kind: 'switch',
+      placeholder: '',
+      means: 'Changes nothing: without a node, the command restarts all nodes anyway.',
+    },
     jsonFlag,
   ],
   examples: [
@@ -60,7 +65,7 @@ export const reload = clientCommand({
   usage: 'reload [options]',
   summary: 'applies changed settings and changed code',
   about:
-    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. It also restarts the nodes if a module that the app has loaded has changed. The command waits for the restart, and fails if a node does not start. No request fails, but a rolling restart makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. After a change of other files, such as templates, use `limpet restart`.',
+    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. It also restarts the nodes if a module that the app has loaded has changed. The command waits for the restart, and fails if a node does not start. A rolling restart gives running requests --drain-time to finish, and makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. After a change of other files, such as templates, use `limpet restart`.',
   examples: [
     ['limpet reload', 'after a change of limpet.config.json or of the code'],
     ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],

@@ -1,7 +1,7 @@
 import { type AffinitySource, defaultPool, nodePool } from '@limpet/core';
 import type { FollowedSession, WhyPinned, WhyResult } from '@limpet/supervisor';
 import { clientCommand, connect, flag, jsonFlag, printResult } from '../command-line/command.ts';
-import { readSecretArgument } from '../command-line/flag-values.ts';
+import { readSecretArgument, sessionIdAdvice } from '../command-line/flag-values.ts';
 import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
 import { ago, count, formatWhole } from '../output/units.ts';
 import { formatTable } from '../terminal/layout.ts';
@@ -13,8 +13,7 @@ export const session = clientCommand({
   name: 'session',
   usage: 'session [cookie, id or short hash] [options]',
   summary: 'creates a session and prints its cookie, or describes a session',
-  about:
-    "Without an argument, creates an empty session on a random node and prints its cookie. That works for apps that use Limpet's session(); express-session and @fastify/session accept only cookies that the app has signed. With an argument, prints the session's node, age, size and attribute names, but no values. The output identifies sessions by the short hash. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
+  about: `Without an argument, creates an empty session on a random node and prints its cookie. That works for apps that use Limpet's session(); express-session and @fastify/session accept only cookies that the app has signed. With an argument, prints the session's node, age, size and attribute names, but no values. The output identifies sessions by the short hash. ${sessionIdAdvice}`,
   words: [0, 1],
   wordName: 'a cookie, an id or a short hash',
   examples: [
@@ -54,7 +53,7 @@ export const sessions = clientCommand({
     'Shows how many sessions each node holds, how much memory they use, and the size of the session log. With --top, shows the ten largest sessions of the cluster and the size of each attribute.',
   flags: [
     flag('--top', 'Shows the largest sessions and their attributes.'),
-    flag('--ids', 'With --top, shows full ids instead of short hashes. An id gives access to its session.'),
+    flag('--ids', 'With --top, shows the full ids, which are secret, instead of short hashes.'),
     jsonFlag,
   ],
   examples: [
@@ -84,8 +83,7 @@ export const why = clientCommand({
   name: 'why',
   usage: 'why <cookie or id>',
   summary: 'says which node has a session, and why that one',
-  about:
-    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first node that is in service is the primary, and the next is its buddy. For any other cookie, it asks the balancers to which node or upstream they send its user. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
+  about: `Shows which node serves a session, and which nodes would take it over. For a cookie that is not of a session that Limpet keeps, it shows to which node or upstream the balancers send its user. ${sessionIdAdvice}`,
   words: [1, 1],
   wordName: 'a cookie or an id',
   examples: [

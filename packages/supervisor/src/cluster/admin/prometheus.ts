@@ -106,7 +106,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: split(workers, ({ primary, buddy }) => byRole(primary, buddy)),
   },
   limpet_sessions_bytes: {
-    help: 'Size of the attributes of the sessions, by role. It is 0 for a buddy, because a buddy holds only an index of the sessions.',
+    help: 'Size of the attributes of the sessions, by role. Only the role `primary` has any.',
     samples: split(workers, ({ bytes }) => byRole(bytes, 0)),
   },
   limpet_session_log_bytes: { help: 'Size of the session log of the node.', samples: perLog(({ bytes }) => bytes) },
@@ -175,7 +175,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: ofCluster(({ view }) => view?.term ?? 0),
   },
   limpet_view_number: {
-    help: 'Version of the list of nodes that are in service.',
+    help: 'Number of the current view, which is the list of the nodes in service.',
     advice: 'It rises when a node joins or leaves.',
     samples: ofCluster(({ view }) => view?.number ?? 0),
   },
