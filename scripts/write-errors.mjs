@@ -70,7 +70,7 @@ const remedies = [
   ],
   [
     ['LIMPET_DEADLINE'],
-    'A node or [an external store](stores.md#when-redis-fails) has not replied within `--deadline`. `limpet status` shows which.',
+    'A node or [an external store](stores.md#when-redis-fails) has not replied in time. Look at `limpet status`, and try again.',
   ],
   [
     [

@@ -136,7 +136,7 @@ const table = {
     byDefault: 'false',
     takes: null,
     means:
-      'Adds the prefix __Host- to the cookie of --cookie, so browsers accept it only from this host, over TLS, for all paths.',
+      "Adds the prefix __Host- to Limpet's own session cookie, so browsers accept it only from this host, over TLS, for all paths.",
     effect:
       'Other subdomains and plain HTTP connections then cannot plant a session cookie. If you turn this option on or off, all users are signed out.',
   },

@@ -16,7 +16,7 @@ export const drain = clientCommand({
   usage: 'drain <node> [--within <time>] [--json]',
   summary: 'takes a node out of service without failing a request',
   about:
-    'A node hands its sessions to the others, and exits. Until then it has --drain-time to finish its requests and to close its WebSockets. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`. The last one that serves cannot be drained.',
+    'A node hands its sessions to the others, and exits. Until then it has --drain-time to finish its requests and to close its WebSockets. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`, but a node also returns when you stop and start the cluster. The last one that serves cannot be drained.',
   words: [1, 1],
   wordName: 'a node',
   flags: [

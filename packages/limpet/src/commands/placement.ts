@@ -45,7 +45,7 @@ export const weight = clientCommand({
   usage: 'weight <node|upstream> <number> [--json]',
   summary: 'gives a node or upstream more or fewer users than the others',
   about:
-    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream it is the share of new users, and may be 0. Limpet remembers the weight until you change it.',
+    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream it is the share of new users, and may be 0. A node keeps its weight until you stop the cluster.',
   words: [2, 2],
   wordName: 'a node or upstream and its weight',
   examples: [

@@ -19,7 +19,7 @@ const table = {
     weight: 4,
     means: 'SIGKILL for the supervisor, every other time for a worker meanwhile, and a new supervisor that takes over',
   },
-  rolling: { weight: 1, means: 'limpet restart --rolling', isCommand: true },
+  rolling: { weight: 1, means: 'limpet restart of all nodes', isCommand: true },
   scale: { weight: 1, means: 'limpet scale, one node more and back', isCommand: true },
   drain: { weight: 2, means: 'limpet drain of a node, and undrain', isCommand: true },
   move: { weight: 4, means: 'limpet move of a user who is signed in, to a node', isCommand: true },
