@@ -1,5 +1,5 @@
 // An unchanged app whose event loop can be kept busy, and which lists the requests that it has seen.
-import { existsSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import session from 'express-session';
@@ -21,6 +21,8 @@ app.use((req, _, next) => {
 });
 // Blocks the event loop until the file `<file>.end` exists. The next turns take 10 ms each, as on a busy machine.
 app.get('/block', ({ query: { file } }, res) => {
+  // The retry after a kill does not block the buddy.
+  if (existsSync(file)) return void res.end('done');
   writeFileSync(file, '');
   while (!existsSync(`${file}.end`)) pause();
   for (const query of queries.splice(0)) query.end();
@@ -29,6 +31,8 @@ app.get('/block', ({ query: { file } }, res) => {
 });
 // Waits as for a database, and responds at the end of the next block.
 app.get('/query', (_, res) => queries.push(res));
+// All nodes append to one file.
+app.post('/save', ({ query }, res) => res.end(appendFileSync('saves', `${query.name}\n`)));
 app.use(session({ secret: 'busy', resave: false, saveUninitialized: true }));
 app.get('/page', (req, res) => {
   for (const endsAt = performance.now() + Number(req.query.ms); performance.now() < endsAt; );

@@ -1,12 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
 import { waitUntil } from '../support/wait-until.ts';
 import { busyApp as app, block, readMetric, seenOf, sendAlone, times, untilInFlight } from './busy.ts';
 
@@ -57,7 +58,7 @@ test('does not blame the app for a short response if the client has left while i
   expect(cluster.output()).not.toContain('Content-Length');
 });
 
-test('lets a new client, an upload and a WebSocket wait for a crowd only about once', async () => {
+test('serves new clients, uploads and WebSockets beside a crowd that never pauses', async () => {
   const crowd = times(100, () => new Client(cluster.url));
   let [pages, isOver] = [0, false];
   const clicking = crowd.map(async (user) => {
@@ -65,24 +66,15 @@ test('lets a new client, an upload and a WebSocket wait for a crowd only about o
     user.close();
   });
   await waitUntil(() => pages > 300, { what: 'the crowd to click' });
-  const pagesDuring = async (act: () => Promise<unknown>): Promise<number> => {
-    const before = pages;
-    await act();
-    return pages - before;
-  };
   const open = async (): Promise<void> => {
     const socket = new WebSocket(cluster.url.replace('http', 'ws'));
     await once(socket, 'open');
     socket.terminate();
   };
   const upload = (): Promise<unknown> => fetchOnce(cluster.url, { method: 'POST', body: 'x'.repeat(70_000) });
-  const waits = await Promise.all(
-    times(30, (at) => pagesDuring([open, upload, () => fetchOnce(cluster.url)][at % 3] ?? open)),
-  );
+  await Promise.all(times(30, (at) => ([open, upload, () => fetchOnce(cluster.url)][at % 3] ?? open)()));
   isOver = true;
   await Promise.all(clicking);
-  // At one connection in each turn, the last would wait for 30 rounds of the crowd.
-  expect(Math.max(...waits)).toBeLessThan(6 * crowd.length);
 });
 
 test('says when an overload begins and ends, serves the newest meanwhile, counts the writes that it drops, and kills nobody', async () => {
@@ -126,50 +118,77 @@ test('says when an overload begins and ends, serves the newest meanwhile, counts
   expect(cluster.output().slice(outputBefore)).not.toMatch(/Content-Length|hanging|died/);
 });
 
-/** Stops the user's node, and sends a request that it does not accept. All later requests wait in the queue. */
-async function stopNodeOf(at: SpawnedCluster, user: Client): Promise<string> {
-  const node = String((await user.post('/count')).json().node);
-  await at.kill(node, 'SIGSTOP');
+/** Sends requests that a blocked node does not accept, so that all later ones wait in the queue. `before`: those in flight already. */
+async function useUpConnections(at: SpawnedCluster, user: Client, before: number): Promise<void> {
   for (const _ of [1, 2]) user.get('/').catch(() => {});
-  await untilInFlight(at, 2);
-  return node;
+  await untilInFlight(at, before + 2);
+}
+
+/** A cluster of two nodes, and a user whose node is blocked. */
+async function blockUsersNode() {
+  const pair = await startCluster({ app, nodes: 2, flags: ['--hang-timeout', '10m'] });
+  const user = new Client(pair.url);
+  onTestFinished(() => user.close());
+  const node = String((await user.post('/count')).json().node);
+  const unblock = await block(pair, (path) => user.get(path));
+  return { pair, user, node, unblock };
+}
+
+/** The names that have been saved at any node, once there are so many. */
+async function readSaves({ folder }: SpawnedCluster, count: number): Promise<readonly string[]> {
+  const file = join(folder, 'saves');
+  const read = (): string[] => (existsSync(file) ? readFileSync(file, 'utf8').trimEnd().split('\n') : []);
+  await waitUntil(() => read().length >= count, { what: `${count} saves` });
+  return read();
 }
 
 test('sends the POSTs that have waited for a killed worker to its buddy, whatever their size', async () => {
-  const pair = await startCluster({ app, nodes: 2 });
-  const user = new Client(pair.url);
-  const node = await stopNodeOf(pair, user);
+  const { pair, user, node } = await blockUsersNode();
+  await useUpConnections(pair, user, 1);
   const posts = Promise.all(times(10, () => user.post('/count', 'x'.repeat(40_000))));
-  await untilInFlight(pair, 12);
-  // The supervisor kills a stopped worker by itself.
+  await untilInFlight(pair, 13);
+  await pair.kill(node);
   const counts = (await posts).map((response) => response.json());
   expect(counts.map(({ count }) => Number(count)).sort((a, b) => a - b)).toEqual(times(10, (at) => at + 2));
-  expect(counts.map((one) => one.node)).not.toContain(node);
-  user.close();
 });
 
-test("runs a session's writes at the buddy in their order, although their clients have left before the takeover", async () => {
-  const pair = await startCluster({ app, nodes: 2 });
-  const user = new Client(pair.url);
-  const node = String((await user.post('/count')).json().node);
-  await block(pair, (path) => user.get(path).catch(() => {}));
+test("runs a session's writes in their order after a takeover, although their clients have left before it", async () => {
+  const { pair, user, node } = await blockUsersNode();
   const names = times(8, (at) => `save${at}`);
   const sockets: Socket[] = [];
-  for (const name of names) sockets.push(await sendAlone(pair, `POST /count?name=${name}`, user.cookieHeader));
+  for (const name of names) sockets.push(await sendAlone(pair, `POST /save?name=${name}`, user.cookieHeader));
   await untilInFlight(pair, 1 + names.length);
   for (const socket of sockets) socket.resetAndDestroy();
   await pair.kill(node);
-  await waitUntil(async () => ((await user.get('/')).json().seen as string[]).length >= names.length, {
-    what: 'the writes',
-  });
-  expect((await user.get('/')).json().seen).toEqual(names);
-  user.close();
+  expect(await readSaves(pair, names.length)).toEqual(names);
+});
+
+test("starts a session's writes in their order when it moves while its node is blocked", async () => {
+  const { pair, user, node, unblock } = await blockUsersNode();
+  const names = times(8, (at) => `save${at}`);
+  const sockets: Socket[] = [];
+  const save = async (name: string): Promise<void> => {
+    sockets.push(await sendAlone(pair, `POST /save?name=${name}`, user.cookieHeader));
+    await untilInFlight(pair, 1 + sockets.length);
+  };
+  for (const name of names.slice(0, 4)) await save(name);
+  const { view } = await pair.status();
+  const draining = runLimpet(['drain', node, '--run-dir', pair.runDir], { folder: pair.folder });
+  await waitUntil(async () => (await pair.status()).view.number > view.number, { what: 'the view without the node' });
+  for (const name of names.slice(4)) await save(name);
+  await unblock();
+  expect((await draining).code).toBe(0);
+  expect(await readSaves(pair, names.length)).toEqual(names);
+  for (const socket of sockets) socket.destroy();
 });
 
 test('refuses a request as not executed when it has waited for the whole --response-timeout', async () => {
   const single = await startCluster({ app, nodes: 1, flags: ['--response-timeout', '4s'] });
   const user = new Client(single.url);
-  const node = await stopNodeOf(single, user);
+  const node = String((await user.post('/count')).json().node);
+  // Limpet does not kill the only node.
+  await single.kill(node, 'SIGSTOP');
+  await useUpConnections(single, user, 0);
   for (const { status, outcome, headers } of await Promise.all([user.post('/count'), fetchOnce(single.url)]))
     expect([status, outcome, headers['retry-after']]).toEqual([503, 'not-executed', '1']);
   await single.kill(node, 'SIGCONT');

@@ -1,5 +1,6 @@
-import { planRetries, type SessionId } from '@limpet/core';
+import { type Member, planRetries, type SessionId, type View } from '@limpet/core';
 import { InputTimeout, isOutOfFiles } from '@limpet/transport';
+import { SessionPlace } from '../rules/session-place.ts';
 import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
 export class OpenCounter {
@@ -114,6 +115,12 @@ const idleMax = 1_000;
 /** Multiplies a session's request limit to bound all its running requests, long ones included, and also its waiting ones. */
 const longFactor = 8;
 
+/** Where an attempt has gone, and the view by which that was chosen. */
+export interface Destination {
+  readonly member: Member;
+  readonly view: View;
+}
+
 /** The requests of one session. */
 interface InFlightRequests {
   running: number;
@@ -121,18 +128,22 @@ interface InFlightRequests {
   readonly recent: [number, number];
   /** In order. Null until a request has to wait. */
   waiting: Set<() => void> | null;
+  latest: SessionPlace<Destination> | null;
 }
 
 type Leave = (requests: InFlightRequests, interval: number) => void;
 
 /** Counts one request among those of its session. */
 export class SessionPermit {
+  readonly place: SessionPlace<Destination>;
   #requests: InFlightRequests | null;
   /** The interval in which the request began. */
   readonly #interval: number;
   readonly #leave: Leave;
 
   constructor(requests: InFlightRequests, interval: number, leave: Leave) {
+    this.place = new SessionPlace(requests.latest);
+    requests.latest = this.place;
     this.#requests = requests;
     this.#interval = interval;
     this.#leave = leave;
@@ -142,6 +153,7 @@ export class SessionPermit {
   leave(): void {
     const requests = this.#requests;
     this.#requests = null;
+    this.place.pass();
     if (requests !== null) this.#leave(requests, this.#interval);
   }
 }
@@ -166,7 +178,7 @@ export class SessionRequests {
   enter(session: SessionId, max: number): SessionPermit | null {
     let requests = this.#sessions.get(session);
     if (requests === undefined) {
-      requests = { running: 0, recent: [0, 0], waiting: null };
+      requests = { running: 0, recent: [0, 0], waiting: null, latest: null };
       this.#sessions.set(session, requests);
       this.#idle += 1;
     }
@@ -216,6 +228,7 @@ export class SessionRequests {
     requests.running -= 1;
     admitWaiting(requests);
     if (requests.running > 0) return;
+    requests.latest = null;
     this.#idle += 1;
     if (this.#idle > idleMax && 2 * this.#idle > this.#sessions.size) this.#forgetIdle();
   };

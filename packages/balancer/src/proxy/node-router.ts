@@ -23,12 +23,19 @@ import {
 import type { BodyChunk } from '../connection/bytes.ts';
 import { clientAddressOf } from '../http/forwarded.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { type CrashQuarantine, holdPermit, isLocalExhaustion, type SessionRequests } from '../limits/concurrency.ts';
+import {
+  type CrashQuarantine,
+  type Destination,
+  holdPermit,
+  isLocalExhaustion,
+  type SessionRequests,
+} from '../limits/concurrency.ts';
 import { deathProofMs, quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
 import { warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import type { LatestWrites, PendingWrite } from '../rules/latest-writes.ts';
 import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
+import type { SessionPlace } from '../rules/session-place.ts';
 import { decideCaching } from '../rules/version-caching.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { recordCrash, requesterOf, routeHashOf } from './crash-evidence.ts';
@@ -55,6 +62,8 @@ export interface NodeContext extends MoveContext {
 }
 
 const nowhere: readonly Member[] = [];
+/** The ends of an attempt at which the app has not seen the request. */
+const notRun: ReadonlySet<FailedAttempt['kind']> = new Set(['unqueued', 'unsent', 'refused', 'ended']);
 const noAddresses: readonly string[] = [];
 
 /** Chooses among the app's nodes for one request, and decides on retries (contributing/design.md). */
@@ -117,7 +126,8 @@ export class NodeRouter implements Router {
   }
 
   #chooseNode(): ForwardStep {
-    return this.#context.cluster.hasReadyNodes ? this.#chooseNow() : this.#awaitNodes();
+    if (!this.#context.cluster.hasReadyNodes) return this.#awaitNodes();
+    return this.#findStranded() === null ? this.#chooseNow() : this.#awaitEarlier();
   }
 
   send(): void {
@@ -136,6 +146,7 @@ export class NodeRouter implements Router {
 
   readHead(head: ResponseHead): void {
     assert(this.#upstream !== null, 'a node stays chosen until its attempt is concluded');
+    this.#place?.pass();
     // A stream may never end, so it has succeeded when its worker has survived for a while.
     if (this.#trial !== null && head.isFinal) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
     if (!head.isFinal || this.#affinityRequest === null) return;
@@ -248,11 +259,30 @@ export class NodeRouter implements Router {
     return this.#retryDelay;
   }
 
+  get #place(): SessionPlace<Destination> | undefined {
+    return this.#request.sessionPermit?.place;
+  }
+
+  /** The session's request before this one, if it has not run and is on its way to no living worker. */
+  #findStranded(): SessionPlace<Destination> | null {
+    const earlier = this.#place?.earlier ?? null;
+    if (earlier === null) return null;
+    return earlier.target === null || this.#context.cluster.deathOf(earlier.target.member) !== null ? earlier : null;
+  }
+
+  /** The earlier request's own time limits end this wait. */
+  async #awaitEarlier(): Promise<FinalResult | null> {
+    await this.#awaitStart();
+    for (let earlier = this.#findStranded(); earlier !== null; earlier = this.#findStranded())
+      await this.#request.waitFor(earlier.nextChange());
+    return this.#chooseNode();
+  }
+
   async #awaitNodes(): Promise<FinalResult | null> {
     const { cluster } = this.#context;
     await this.#awaitStart();
     return (await this.#request.waitUntil(() => cluster.hasReadyNodes))
-      ? this.#chooseNow()
+      ? this.#chooseNode()
       : this.#request.giveUp('LIMPET_NO_NODE');
   }
 
@@ -274,20 +304,34 @@ export class NodeRouter implements Router {
   #chooseNow(): FinalResult | null {
     const { table } = this.#context.cluster;
     const { session, cache, head } = this.#request;
-    const member = table && (session === null ? this.#pickWithoutSession(table) : cache.primaryOf(session, table));
-    if (table === null || member === null) return this.#request.giveUp('LIMPET_NO_NODE');
+    const primary = table && (session === null ? this.#pickWithoutSession(table) : cache.primaryOf(session, table));
+    if (table === null || primary === null) return this.#request.giveUp('LIMPET_NO_NODE');
+    const destination = this.#findFormerPrimary(primary) ?? { member: primary, view: table.view };
+    const { member, view } = destination;
     const upstream = this.#context.upstreams.get(member);
     if (upstream.isFull) return this.#request.giveUp('LIMPET_OVERLOADED');
     this.#context.onAttempt?.();
     upstream.inFlight += 1;
     this.#upstream = upstream;
-    this.#view = table.view;
+    this.#view = view;
+    this.#place?.moveTo(destination);
     this.chosen = member.id;
     if (session === null && !isSafe(head.method)) {
       this.#write = { node: member.id, sinceMs: performance.now() };
       this.#context.latestWrites.begin(clientAddressOf(head), this.#write);
     }
     return null;
+  }
+
+  /**
+   * Where the earlier request has gone, if the session has moved since. It may lie there unread, so the first attempt goes the same way: that
+   * worker runs both, or refuses both in their order.
+   */
+  #findFormerPrimary(primary: Member): Destination | null {
+    const former = this.#view === null ? (this.#place?.earlier?.target ?? null) : null;
+    return former !== null && former.member.id !== primary.id && this.#context.cluster.isListed(former.member)
+      ? former
+      : null;
   }
 
   #pickWithoutSession(table: RoutingTable): Member | null {
@@ -329,6 +373,8 @@ export class NodeRouter implements Router {
   failed(result: FailedAttempt): ForwardStep {
     const [upstream, view] = [this.#upstream, this.#view];
     assert(upstream !== null && view !== null, 'a node stays chosen until its attempt is concluded');
+    if (notRun.has(result.kind)) this.#place?.moveTo(null);
+    else this.#place?.pass();
     switch (result.kind) {
       case 'verdict':
         // This attempt did not run, so the earlier ones determine the outcome.
@@ -484,6 +530,8 @@ export class NodeRouter implements Router {
     const { cluster, quarantine } = this.#context;
     const request = this.#request;
     const keptMs = request.waitLeftMs - waitMs;
+    // A suspected request does not hold back the others of its user.
+    this.#place?.pass();
     const release = await request.waitFor(quarantine.acquire(waitMs));
     if (release === null) return false;
     if (!(await request.waitUntil(() => cluster.isWhole, Math.max(0, request.waitLeftMs - keptMs)))) {

@@ -58,9 +58,9 @@ export class RetryDelay {
       default:
         unreachable(wait);
     }
-    // A random pause would change the order of a client's requests, and a new view is reason enough for another attempt.
-    if (this.#cluster.view !== routed) return true;
-    await this.#request.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
+    // A new view is reason enough for another attempt. It wakes all requests together, so they keep their order.
+    const backoffMs = planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random());
+    await this.#request.waitUntil(() => this.#cluster.view !== routed, backoffMs);
     return true;
   }
 
