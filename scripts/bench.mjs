@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
 import { benchAfterKill, benchDeploy } from './bench/after-kill.mjs';
 import { benchCounting } from './bench/counting.mjs';
+import { benchBlocks } from './bench/crowds/blocks.mjs';
 import { benchCrowd } from './bench/crowds/crowd.mjs';
 import { benchOverload } from './bench/crowds/overload.mjs';
 import { benchEndAll } from './bench/end-all.mjs';
@@ -34,6 +35,7 @@ const parts = {
   deploy: benchDeploy,
   crowd: benchCrowd,
   overload: benchOverload,
+  blocks: benchBlocks,
   idle: benchIdle,
   quiet: benchQuiet,
   'session-log': benchSessionLog,

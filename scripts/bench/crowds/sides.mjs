@@ -2,7 +2,7 @@
 // and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
 import { copyOtherBuilds, isSelected } from '../loops.mjs';
-import { startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
+import { startLeastConnNginx, startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
 import { forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
@@ -26,13 +26,18 @@ const listSides = () => ({
   HAProxy: ({ tls }) => startProxy('haproxy', tls, startQueueingHaproxy(tls, { file })),
 });
 
+/** The only side that is not sticky, apart from `node:cluster`. */
+export const leastConnSide = {
+  'nginx, least_conn': () => startProxy('nginx', false, startLeastConnNginx({ file })),
+};
+
 /**
  * Calls `measure` with the URL of each side, freshly started. Returns a row of the name and the result for each. `site` may ask for `tls`,
- * and for a `lane` of Limpet.
+ * and for a `lane` of Limpet. `further`: more sides.
  */
-export async function measureSides(measure, site = {}) {
+export async function measureSides(measure, site = {}, further = {}) {
   const rows = [];
-  const sides = Object.entries(listSides()).filter(([name]) => isSelected(name));
+  const sides = Object.entries({ ...listSides(), ...further }).filter(([name]) => isSelected(name));
   for (const [name, start] of Array.from({ length: Number(process.env.ROUNDS ?? 1) }, () => sides).flat()) {
     const side = await start(site);
     if (side === null) continue;

@@ -61,10 +61,10 @@ const agentFor = (tls) => (tls ? new Agent({ rejectUnauthorized: false }) : unde
 /** As a configuration file names a backend. `unix`: what stands before the path of a socket there. */
 const placeOf = ({ address }, unix) => (address.startsWith('http:') ? new URL(address).host : `${unix}${address}`);
 
-const nginxConfiguration = (port, backends, tls) => {
+const nginxConfiguration = (port, backends, tls, balance = 'hash $cookie_jsessionid consistent') => {
   const servers = backends.map((one) => `server ${placeOf(one, 'unix:')};`).join(' ');
   const kept = `keepalive ${keptOpen}; keepalive_requests 1000000000;`;
-  const upstreams = `upstream nodes { hash $cookie_jsessionid consistent; ${servers} ${kept} }`;
+  const upstreams = `upstream nodes { ${balance}; ${servers} ${kept} }`;
   return nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
 };
 
@@ -160,6 +160,9 @@ const startLimpet =
 
 const nginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
 export const startNginx = (tls, app) => nginx({ tls, app });
+const leastConnFile = (port, backends) => nginxConfiguration(port, backends, false, 'least_conn');
+export const startLeastConnNginx = (app) =>
+  startServer('nginx', nginxArguments('configuration'), leastConnFile)({ tls: false, app });
 
 const haproxyFlags = ['-db', '-f', 'configuration'];
 export const startQueueingHaproxy = (tls, app) =>
