@@ -4,7 +4,7 @@ import { SendRate } from './send-rate.ts';
 /** The rate after one ping that has ended at 0, and during which so many earlier requests have ended. */
 function afterPing(tookMs: number, requests: number, isOverloaded = true): SendRate {
   const rate = new SendRate();
-  for (let count = 0; count < requests; count += 1) rate.countEnded();
+  for (let count = 0; count < requests; count += 1) rate.countEnded(true);
   rate.endPing(tookMs, isOverloaded, 0);
   return rate;
 }
@@ -31,6 +31,17 @@ test('sends less while the worker stays behind, down to half of what it had fini
   const sent = sendFor(10, afterPing(1_000, 500), 500);
   expect(sent[1]).toBeLessThan(360);
   expect(sent[9]).toBeCloseTo(250, -1);
+});
+
+test('takes the first limit from all requests that have ended, if enough of them had been read before', () => {
+  const limitAfter = (readBefore: number): number | undefined => {
+    const rate = new SendRate();
+    for (let count = 0; count < 500; count += 1) rate.countEnded(count < readBefore);
+    rate.endPing(1_000, true, 0);
+    return rate.isLimited ? sendFor(1, rate, 2_000)[0] : undefined;
+  };
+  expect(limitAfter(100)).toBeCloseTo(440, -1);
+  expect(limitAfter(10)).toBeUndefined();
 });
 
 test('limits only during an overload', () => {

@@ -1,6 +1,6 @@
 /** A worker is behind if a ping takes this long, while this many requests end that the worker had read before. */
 const [behindMs, behindRequests] = [200, 64];
-/** The first limit and the lowest, as shares of the rate at which those requests have ended. That rate leaves out the time to read them. */
+/** The first limit and the lowest, as shares of the rate at which all requests have ended during that ping. */
 const [firstShare, lowestShare] = [0.9, 0.5];
 /** A ping that shows the worker behind lowers the limit by the first share. Each second of quick pings raises it by the second. */
 const [lowerShare, raiseShare] = [0.1, 0.25];
@@ -18,23 +18,26 @@ export class SendRate {
   #adjustedAtMs = 0;
   #tokens = 0;
   #filledAtMs = 0;
-  /** The earlier requests that have ended during the running ping. */
+  /** The requests that have ended during the running ping, and those of them that the worker had read before it. */
   #ended = 0;
+  #endedLate = 0;
 
-  /** Call during a ping, for the end of each request that the worker had read before. */
-  countEnded(): void {
+  /** Call during a ping, for the end of each request. */
+  countEnded(wasReadBefore: boolean): void {
     this.#ended += 1;
+    this.#endedLate += Number(wasReadBefore);
   }
 
   endPing(tookMs: number, isOverloaded: boolean, nowMs: number): void {
-    const [ended, sinceMs] = [this.#ended, nowMs - this.#adjustedAtMs];
+    const [ended, endedLate, sinceMs] = [this.#ended, this.#endedLate, nowMs - this.#adjustedAtMs];
     this.#ended = 0;
+    this.#endedLate = 0;
     this.#adjustedAtMs = nowMs;
     if (!isOverloaded) this.#perMs = 0;
     else if (this.#perMs > 0) {
       const step = tookMs >= behindMs ? -lowerShare : (raiseShare * Math.min(sinceMs, 1_000)) / 1_000;
       this.#perMs = Math.max(this.#lowestPerMs, this.#perMs * (1 + step));
-    } else if (ended >= behindRequests && tookMs >= behindMs) {
+    } else if (endedLate >= behindRequests && tookMs >= behindMs) {
       this.#perMs = (firstShare * ended) / tookMs;
       this.#lowestPerMs = (lowestShare * ended) / tookMs;
       this.#tokens = 0;

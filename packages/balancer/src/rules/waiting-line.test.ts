@@ -45,6 +45,11 @@ test.each<[string, Partial<Arrival>, Partial<Arrival>]>([
   expect(orderOf(true, writes)).toEqual(['second', 'first']);
 });
 
+test('lets a read in an overload overtake the reads of its session, but not its writes', () => {
+  const [read, write] = [{ session: 's' }, { session: 's', isWrite: true }];
+  expect(orderOf(true, { a: read, b: write, c: read, d: read })).toEqual(['b', 'd', 'c', 'a']);
+});
+
 test('keeps the order that each client relies on, whatever else waits', () => {
   const arrival = fc.record({
     session: fc.constantFrom(null, 's', 't'),

@@ -54,13 +54,16 @@ export class Waiter<Item> {
 /**
  * The order in which waiting requests go to a node. The oldest goes first. That is fair to a crowd whose users each wait for their last
  * response, however long the line is. But in an overload all would wait until they give up. Then the newest goes first (adaptive LIFO;
- * Maurer, "Fail at Scale", 2015), unless it has to follow an earlier request of its client.
+ * Maurer, "Fail at Scale", 2015), unless it has to follow an earlier write of its client.
  */
 export class WaitingLine<Item> {
   #oldest: Waiter<Item> | null = null;
   #newest: Waiter<Item> | null = null;
   /** Requests that go before all others, in their order. */
   readonly #urgent = new Set<Waiter<Item>>();
+  /** The other writes of each session in their order, and the number of those without one. They spare an overload a walk along the line. */
+  readonly #writes = new Map<string, Waiter<Item>[]>();
+  #anonymousWrites = 0;
   #size = 0;
   #sent = 0;
 
@@ -81,6 +84,7 @@ export class WaitingLine<Item> {
   add(waiter: Waiter<Item>, isUrgent: boolean): void {
     this.#size += 1;
     if (isUrgent) return void this.#urgent.add(waiter);
+    if (waiter.arrival.isWrite) this.#addWrite(waiter);
     let older = this.#newest;
     for (let other = older; other !== null && mayOvertake(waiter, other); other = other.older)
       if (overtakes(waiter, other)) older = other.older;
@@ -100,7 +104,9 @@ export class WaitingLine<Item> {
     let next = this.#newest;
     const isPatientsTurn = this.#sent % patientEvery === 0 && this.waitMs(nowMs) > patientMs;
     if (!isOverloaded || next === null || isPatientsTurn) return this.#oldest;
-    if (next.arrival.session === null && !next.arrival.isWrite) return next;
+    const { session, isWrite } = next.arrival;
+    if (session === null && !isWrite) return next;
+    if (session !== null && this.#anonymousWrites === 0) return this.#writes.get(session)?.[0] ?? next;
     for (let older = next.older; older !== null; older = older.older)
       if (mustFollow(next.arrival, older.arrival)) next = older;
     return next;
@@ -109,6 +115,7 @@ export class WaitingLine<Item> {
   remove(waiter: Waiter<Item>): void {
     this.#size -= 1;
     if (this.#urgent.delete(waiter)) return;
+    if (waiter.arrival.isWrite) this.#removeWrite(waiter);
     const { older, newer } = waiter;
     if (older === null) this.#oldest = newer;
     else older.newer = newer;
@@ -128,6 +135,26 @@ export class WaitingLine<Item> {
     for (let waiter = this.#oldest; waiter !== null; waiter = waiter.newer) all.push(waiter);
     return all;
   }
+
+  #addWrite(waiter: Waiter<Item>): void {
+    const { session } = waiter.arrival;
+    if (session === null) this.#anonymousWrites += 1;
+    else {
+      const own = this.#writes.get(session) ?? [];
+      own.splice(own.findLastIndex((other) => !overtakes(waiter, other)) + 1, 0, waiter);
+      this.#writes.set(session, own);
+    }
+  }
+
+  #removeWrite(waiter: Waiter<Item>): void {
+    const { session } = waiter.arrival;
+    if (session === null) this.#anonymousWrites -= 1;
+    else {
+      const own = this.#writes.get(session) ?? [];
+      own.splice(own.indexOf(waiter), 1);
+      if (own.length === 0) this.#writes.delete(session);
+    }
+  }
 }
 
 /** The requests of one client stand in the order in which the balancer has read them. */
@@ -138,7 +165,8 @@ const overtakes = <Item>({ arrival, placeMs }: Waiter<Item>, other: Waiter<Item>
 const mayOvertake = <Item>(waiter: Waiter<Item>, other: Waiter<Item>): boolean =>
   overtakes(waiter, other) || waiter.arrival.receivedMs < other.arrival.receivedMs;
 
-/** The order that holds even in an overload: that of a session's requests, and that of writes which may be one client's. */
+/** The order that holds even in an overload: no request overtakes a write of its session, and no write one that may be its client's. */
 const mustFollow = (later: Arrival, earlier: Arrival): boolean =>
+  earlier.isWrite &&
   mayBeOneClient(later, earlier) &&
-  ((later.isWrite && earlier.isWrite) || (later.session !== null && earlier.session !== null));
+  (later.isWrite || (later.session !== null && earlier.session !== null));

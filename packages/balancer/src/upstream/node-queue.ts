@@ -143,7 +143,7 @@ export class NodeQueue {
     if (ticket.waiter !== null) this.#remove(ticket.waiter);
     if (ticket.batch === null) return;
     this.markWritten(ticket);
-    if (this.#window.isBeforePing(ticket.batch)) this.#rate.countEnded();
+    if (this.#window.isPinging) this.#rate.countEnded(this.#window.isBeforePing(ticket.batch));
     this.#window.leave(ticket.batch, ticket.isOnNewConnection);
     ticket.batch = null;
     if (this.#overload.isWatching) this.#countServed();
@@ -183,13 +183,13 @@ export class NodeQueue {
       return;
     }
     const nowMs = performance.now();
-    while (this.#maySend) {
-      const waiter = line.next(this.#overload.isOverloaded(nowMs), nowMs);
-      if (waiter === null) break;
+    while (this.#maySend && !line.isEmpty) {
       if (!this.#rate.allows(nowMs)) {
         this.#rateTimer ??= setTimeout(() => this.#serveInRate(), rateCheckMs).unref();
         return;
       }
+      const waiter = line.next(this.#overload.isOverloaded(nowMs), nowMs);
+      if (waiter === null) break;
       const { item: ticket } = waiter;
       const isNew = !ticket.usesPool || !this.#node.pool.hasIdle;
       // Without a descriptor for a further connection, the request waits in the pool, which closes idle connections of others for it.
