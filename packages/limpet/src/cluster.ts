@@ -63,6 +63,7 @@ export async function startCluster(options: StartOptions): Promise<RunningCluste
   const { startCluster: start } = await import('@limpet/supervisor');
   const cluster = await start(planner.plan(wanted), onEvent, signal);
   cluster.paceOutput(() => false);
+  cluster.keepStatusLive();
   if (wanted.app !== null) new AutoRestart(cluster, wanted.app.file, warn).applySettings(wanted);
   return cluster;
 }

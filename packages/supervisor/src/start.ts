@@ -40,6 +40,8 @@ export interface Cluster {
   readonly adminUrl: string;
   /** `open` leaves out the app's error texts. */
   status(audience?: Audience): Status;
+  /** From now on requests keep the cluster awake, so that the figures of `status` are current. */
+  keepStatusLive(): void;
   /**
    * Finishes running requests, saves the sessions, then ends every process and removes what only a running cluster needs: at most 10 s, and
    * for as long as sessions are being written. A further call gives the same promise.
@@ -100,10 +102,9 @@ export async function startCluster(
     return {
       url: cluster.port.url,
       adminUrl: cluster.admin?.url ?? '',
-      status(audience = 'text') {
-        // The caller cannot wait for new reports, but one that polls gets them with its next call.
-        if (cluster.balancers.slots.some(({ watch }) => watch?.isServing)) cluster.environment.pace.takeTurnSoon();
-        return describeCluster(cluster, audience);
+      status: (audience = 'text') => describeCluster(cluster, audience),
+      keepStatusLive() {
+        cluster.environment.isStatusLive = true;
       },
       stop: () => stopCluster(cluster),
       abort: () => abortCluster(cluster),

@@ -58,12 +58,12 @@ export function onActivity(cluster: ClusterContext, { wantsTurn, awaited }: Cont
 }
 
 /**
- * A balancer has requests. That keeps the cluster awake only while a version is judged by its errors, or while a process has no exit event:
- * how it has died decides which requests are retried, and only polling shows that.
+ * A balancer has requests. That keeps the cluster awake only while a version is judged by its errors, while a program may read the status,
+ * or while a process has no exit event: how it has died decides which requests are retried, and only polling shows that.
  */
 export function onServing({ environment, desired }: ClusterContext): void {
   const isJudging = desired.now.versions.slice(1).some(({ kept }) => kept === undefined);
-  if (isJudging || environment.watch.hasOthers) environment.pace.markActive();
+  if (isJudging || environment.isStatusLive || environment.watch.hasOthers) environment.pace.markActive();
 }
 
 /** Whether the supervisor waits for something that only its periodic tasks would notice. */

@@ -22,6 +22,8 @@ export class ProcessEnvironment {
   readonly emit: (event: ClusterEvent) => void;
   readonly table: ProcessTable;
   readonly pace = new Pace();
+  /** A program may read the status at any moment, and cannot wait for reports. */
+  isStatusLive = false;
   readonly watch = new DeathWatch(this.pace);
   readonly spareCapacity = new SpareCapacity();
   readonly outputs = new OutputFollower(this.pace);
