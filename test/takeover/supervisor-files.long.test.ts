@@ -159,7 +159,7 @@ describe('a start that must not harm what runs', () => {
       difference('nodeArgs', 'none', '--no-warnings', 'restart'),
     ]);
     expect(adopted?.msg).toContain('--deadline: was 10s, now 5s; not applied until: limpet stop, limpet start');
-    expect(adopted?.msg).toContain('limpet restart --rolling');
+    expect(adopted?.msg).toContain('limpet restart');
     expect(await pidsOf(second)).toEqual(before);
     await waitUntil(async () => (await second.status()).balancers.length === 1, { what: 'one balancer' });
     await checkAll(users);

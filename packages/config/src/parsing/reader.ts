@@ -14,7 +14,7 @@ export interface Option<T> {
 export type TakesEffect =
   /** Immediately. */
   | 'now'
-  /** At the next start of each node: `limpet restart --rolling`. */
+  /** At the next start of each node: `limpet restart`. */
   | 'restart'
   /** With `limpet scale`. */
   | 'scale'

@@ -146,7 +146,7 @@ export async function restartAll(tour: Tour): Promise<void> {
   const { output, bank, customer } = tour;
   await output.chapter('A new version of everything');
   const before = await customer.balance();
-  output.say('All four processes are replaced, one after the other: limpet restart --rolling');
+  output.say('All four processes are replaced, one after the other: limpet restart');
   const { done, polls, others } = await underLoad(tour, () =>
     bank.command<{ readonly ms: number }>('restart', '--rolling'),
   );

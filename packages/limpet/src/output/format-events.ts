@@ -84,7 +84,7 @@ export function formatTakeover({ nodes, balancers }: TakeoverEvent): string {
 
 const remedies: { readonly [takes in ShownDifference['takes']]: string } = {
   now: 'applied now',
-  restart: 'applies when a node restarts: limpet restart --rolling',
+  restart: 'applies when a node restarts: limpet restart',
   scale: 'not applied until: limpet scale',
   stop: 'not applied until: limpet stop, limpet start',
 };
