@@ -107,7 +107,7 @@ test("uses the command's own preload for a traced copy, and for an earlier contr
     return chooseInstallation(app, own);
   };
   expect(choose(own.version, 3)).toEqual({ preload: null, notice: null });
-  for (const released of ['0.1.0', '0.2.0', '0.3.0'])
+  for (const released of ['0.1.0', '0.2.0', '0.3.0', '0.4.0'])
     expect(choose(released, 3)).toEqual({ preload: null, notice: null });
   expect(() => choose('0.0.9', 3)).toThrow('(version 0.0.9)');
   write('node_modules/limpet/preload.js');

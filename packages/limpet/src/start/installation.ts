@@ -26,7 +26,7 @@ export const ownInstallation = (): Installation => readCopy(packageFiles.manifes
 /** The first contract with which a copy's `session()` and adapters can run in the workers of another copy. */
 const sharedRuntimeContract = 2;
 /** The earlier releases whose `session()` and adapters work in this release's workers. */
-const sharedRuntimeVersions: readonly string[] = ['0.1.0', '0.2.0', '0.3.0'];
+const sharedRuntimeVersions: readonly string[] = ['0.1.0', '0.2.0', '0.3.0', '0.4.0'];
 
 /** Whether the workers of the app's copy can talk to this command's supervisor. */
 const canProvideWorkers = (app: Installation, own: Installation): boolean =>
