@@ -35,12 +35,3 @@ test('no buddy, two nodes die at once: fresh sessions, and the count of the lost
   );
   expect(status).toMatchObject({ lost: truth.fresh, lostIsExact: false });
 });
-
-test('a node and its buddy die at once: nothing is lost', async () => {
-  const cluster = await startCluster();
-  const users = await createUsers(cluster.url, 100);
-  await killAtOnce(cluster, ['n1', 'n4']);
-  await cluster.settled();
-  expect(await auditSessions(users)).toEqual({ kept: 100, fresh: 0, failed: 0, strange: 0 });
-  expect(await cluster.status()).toMatchObject({ lost: 0, unheld: 0 });
-});

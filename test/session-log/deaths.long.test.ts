@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'undici';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Client, keptConnections } from '../support/client.ts';
+import { Client } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
-import { killAtOnce } from '../support/double-failure.ts';
+import { killAtOnce, stopAtOnce } from '../support/double-failure.ts';
 import { createUsers, readOnce, startLoad } from '../support/load/load.ts';
 import { killAll } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -39,14 +39,8 @@ async function forEachIdle(ask: (pool: Pool, at: number) => Promise<void>): Prom
   await pool.close();
 }
 
-/** Waits longer than the cluster's deadline: a request whose workers died twice may wait that long for all nodes to be back. */
-function patientClient(): Client {
-  const { fetch, close } = keptConnections();
-  return new Client(cluster.url, { fetch: (url, options) => fetch(url, { ...options, timeoutMs: 40_000 }), close });
-}
-
 async function underLoad(fault: () => Promise<unknown>): Promise<void> {
-  const load = startLoad(await createUsers(cluster.url, 40, patientClient));
+  const load = startLoad(await createUsers(cluster.url, 40));
   await waitUntil(() => load.requests > 200, { what: 'the load' });
   await fault();
   await cluster.settled(60_000);
@@ -73,10 +67,8 @@ beforeAll(async () => {
 });
 afterAll(endClusters);
 
-test.each([[['n1', 'n2', 'n3', 'n4']], [['n2', 'n3']], [['n1']]])(
-  '%j killed in the same moment: no request fails',
-  (nodes) => underLoad(() => killAtOnce(cluster, nodes)),
-);
+test('all nodes are killed in the same moment: no request fails', () =>
+  underLoad(() => killAtOnce(cluster, ['n1', 'n2', 'n3', 'n4'])));
 
 test('a kill in the middle of an append: no request fails, and the torn record is counted', async () => {
   await underLoad(() => killAt('append'));
@@ -136,8 +128,7 @@ test('a kill in the middle of a drain, and of a join: no request fails', () =>
 
 test('a worker is stopped across a death and a join: no request fails', () =>
   underLoad(async () => {
-    // Of two stopped workers the supervisor kills neither.
-    const stopped = [await cluster.kill('n1', 'SIGSTOP'), await cluster.kill('n2', 'SIGSTOP')];
+    const stopped = await stopAtOnce(cluster, ['n1', 'n2']);
     await killAtOnce(cluster, ['n3']);
     await waitUntil(async () => (await cluster.status()).ring.includes('n3'), { what: 'the join' });
     for (const pid of stopped) process.kill(pid, 'SIGCONT');

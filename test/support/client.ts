@@ -1,4 +1,5 @@
 import { Agent, request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
+import { hangMs } from './wait-until.ts';
 
 export interface TestResponse {
   readonly status: number;
@@ -21,7 +22,7 @@ const sharedAgent = new Agent({ keepAlive: true, maxSockets: 256 });
 
 /** Sends one request and reads the whole response. Rejects only on a connection error or a timeout. */
 export function fetchOnce(url: string | URL, options: RequestOptions = {}): Promise<TestResponse> {
-  const { method = 'GET', headers = {}, body, timeoutMs = 20_000, agent = sharedAgent } = options;
+  const { method = 'GET', headers = {}, body, timeoutMs = hangMs, agent = sharedAgent } = options;
   return new Promise((resolve, reject) => {
     const framing = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const outgoing = httpRequest(url, { method, agent, headers: { ...framing, ...headers } }, (incoming) => {

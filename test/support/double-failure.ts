@@ -18,17 +18,27 @@ export async function quiet(cluster: SpawnedCluster, sessions: number): Promise<
 }
 
 /**
- * Kills several nodes at once, and resolves when the cluster has detected their deaths. It stops all of them first,
- * because otherwise one could take over from another between two signals.
+ * Stops the workers of these nodes in one moment, and returns their pids. The supervisor kills a stopped worker after 3 s, but none while
+ * two are stopped. So a test that needs a worker to stay stopped stops a second one too.
  */
-export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string[]): Promise<void> {
+export async function stopAtOnce(cluster: SpawnedCluster, nodes: readonly string[]): Promise<readonly number[]> {
   const status = await cluster.status();
   const pids = nodes.map((node) => {
     const pid = status.nodes.find(({ id }) => id === node)?.pid;
     if (pid == null) throw new Error(`${node} has no process`);
     return pid;
   });
-  for (const signal of ['SIGSTOP', 'SIGKILL'] as const) for (const pid of pids) process.kill(pid, signal);
+  for (const pid of pids) process.kill(pid, 'SIGSTOP');
+  return pids;
+}
+
+/**
+ * Kills several nodes at once, and resolves when the cluster has detected their deaths. It stops all of them first,
+ * because otherwise one could take over from another between two signals.
+ */
+export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string[]): Promise<void> {
+  const pids = await stopAtOnce(cluster, nodes);
+  for (const pid of pids) process.kill(pid, 'SIGKILL');
   const areGone = async (): Promise<boolean> =>
     (await cluster.status()).nodes.every(({ pid }) => !pids.includes(pid ?? 0));
   await waitUntil(areGone, { what: `the deaths of ${nodes.join(' and ')} told` });
