@@ -1,13 +1,15 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 import { endClusters, type LogLine, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { stopAtOnce } from '../support/double-failure.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { isRunning } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { untilInFlight } from '../traffic/busy.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  cluster = await startClusterForFile({ flags: ['--hang-kill', '2s'] });
+  cluster = await startClusterForFile({ flags: ['--hang-kill', '2s', '--deadline', '60s'] });
 });
 afterAll(() => endClusters());
 
@@ -15,14 +17,25 @@ const nodes = ['n1', 'n2', 'n3', 'n4'];
 const said = (change: string, node: string, since = 0): readonly LogLine[] =>
   cluster.events.slice(since).filter((line) => line.event === 'health' && line.change === change && line.node === node);
 
-const healthOf = async (node: string): Promise<string | undefined> =>
-  (await cluster.status()).nodes.find(({ id }) => id === node)?.health;
+const reasonOf = async (node: string): Promise<string> =>
+  (await cluster.status()).nodes.find(({ id }) => id === node)?.reason ?? '';
+
+/** Stops the node's worker, and resolves when it is suspect. The supervisor kills it only after `release`. */
+async function stopSuspect(node: string): Promise<{ readonly pid: number; release(): Promise<unknown> }> {
+  const other = node === 'n4' ? 'n3' : 'n4';
+  const [pid] = await stopAtOnce(cluster, [node, other]);
+  for (const one of [node, other])
+    await waitUntil(async () => /^its process has been silent/.test(await reasonOf(one)), {
+      what: `${one} to be suspect`,
+    });
+  return { pid: Number(pid), release: () => cluster.kill(other, 'SIGCONT') };
+}
 
 test('a slow machine: all workers stop together for longer than a kill takes: nobody is killed, nothing is lost', async () => {
   const before = await cluster.status();
   const load = startLoad(await createUsers(cluster.url, 20));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
-  for (const node of nodes) await cluster.kill(node, 'SIGSTOP');
+  await stopAtOnce(cluster, nodes);
   for (const node of nodes) await waitUntil(() => said('spared', node).length > 0, { what: `${node} to be spared` });
   for (const node of nodes) await cluster.kill(node, 'SIGCONT');
   const reached = load.requests + 400;
@@ -38,20 +51,22 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
   const since = cluster.events.length;
   const load = startLoad(await createUsers(cluster.url, 40));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
-  const pid = await cluster.kill('n2', 'SIGSTOP');
-  await waitUntil(async () => (await healthOf('n2')) === 'suspect', { what: 'n2 to be suspect' });
-  const { nodes: shown } = await cluster.status();
-  expect(shown.find(({ id }) => id === 'n2')?.reason).toMatch(/^its process has been silent for [0-9.]+ s$/);
+  const { pid, release } = await stopSuspect('n2');
+  expect((await cluster.status()).nodes[1]).toMatchObject({
+    health: 'suspect',
+    reason: expect.stringMatching(/^its process has been silent for [0-9.]+ s/),
+  });
   const newClients = await Promise.all(
     Array.from({ length: 20 }, () => new Client(cluster.url).get('/')).map(async (got) => (await got).json().node),
   );
   expect(newClients).not.toContain('n2');
+  await release();
   await waitUntil(() => !isRunning(pid), { what: 'the stopped worker to be killed' });
   const status = await cluster.settled();
   const tally = await load.end();
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);
-  expect(said('suspect', 'n2', since)).toHaveLength(1);
+  expect(said('suspect', 'n2', since).filter(({ clock }) => clock === 'process')).toHaveLength(1);
   expect(said('kill', 'n2', since)).toHaveLength(1);
   expect(status.lastDeaths.at(-1)?.how).toMatch(/^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s$/);
 });
@@ -59,10 +74,13 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
 test('POSTs that a hung worker has not read run once on another node, unless they are too long to be sure', async () => {
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
-  await cluster.kill(node, 'SIGSTOP');
-  await waitUntil(async () => (await healthOf(node)) === 'suspect', { what: `${node} to be suspect` });
+  await untilInFlight(cluster, 0);
+  const { release } = await stopSuspect(node);
   const bodies = ['', 'x'.repeat(8_000), '', 'x'.repeat(40_000)];
-  const responses = await Promise.all(bodies.map((body) => user.post('/api/counter', body)));
+  const posts = Promise.all(bodies.map((body) => user.post('/api/counter', body)));
+  await untilInFlight(cluster, bodies.length);
+  await release();
+  const responses = await posts;
   expect(responses.map(({ status }) => status)).toEqual([200, 200, 200, 502]);
   expect(responses.at(-1)?.outcome).toBe('unknown');
   expect((await user.get('/api/counter')).json().count).toBe(4);

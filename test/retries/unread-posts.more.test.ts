@@ -1,21 +1,22 @@
 import { expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { stopAtOnce } from '../support/double-failure.ts';
+import { untilInFlight } from '../traffic/busy.ts';
 
 test.each(['auto', 'careful'])(
   'with --lane %s, a POST that a killed worker has not read runs once on another node, and one that it has read does not',
   async (lane) => {
-    const cluster = await startCluster({ nodes: 2, flags: ['--lane', lane, '--hang-kill', '0'] });
+    const cluster = await startCluster({ nodes: 2, flags: ['--lane', lane, '--deadline', '60s'] });
     const user = new Client(cluster.url);
     const postToStopped = async (bodies: readonly string[]): Promise<readonly unknown[]> => {
       const node = String((await user.post('/api/counter')).json().node);
-      await cluster.kill(node, 'SIGSTOP');
+      await untilInFlight(cluster, 0);
+      await stopAtOnce(cluster, ['n1', 'n2']);
       const responses = Promise.all(bodies.map((body) => user.post('/api/counter', body)));
-      await waitUntil(async () => (await cluster.status()).nodes.some(({ health }) => health === 'suspect'), {
-        what: `${node} to be suspect`,
-      });
+      await untilInFlight(cluster, bodies.length);
       await cluster.kill(node);
+      await cluster.kill(node === 'n1' ? 'n2' : 'n1', 'SIGCONT');
       const outcomes = (await responses).map(({ status, outcome }) => outcome ?? status);
       await cluster.settled();
       return outcomes;

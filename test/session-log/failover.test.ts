@@ -163,6 +163,26 @@ describe('the session log', () => {
     expect(await read(members, id)).toEqual({ n: 2, kept: 'all the time' });
   });
 
+  test('keeps a session that is in use through a death, and ends it at its absolute limit', async () => {
+    const members = started([n1, n2]);
+    const id = await begin(members, n1, { n: 0 });
+    const stepMs = members.idleMs * 0.4;
+    const uses = Math.floor(members.absoluteMs / stepMs);
+    for (let use = 1; use <= uses; use += 1) {
+      members.advance(stepMs);
+      const [engine, request] = [homeEngine(members, id), nextRequest()];
+      const held = await engine.open(id, request);
+      expect(held, `use ${use}`).not.toBeNull();
+      engine.touch(held as SessionHandle);
+      engine.close(id, request);
+      if (use !== uses / 2) continue;
+      members.kill(n1);
+      members.publish([n2]);
+    }
+    members.advance(stepMs);
+    expect(await read(members, id)).toBeNull();
+  });
+
   test('refuses new sessions at the limit of a member, and counts them', async () => {
     const members = started([n1], { limits: { ...sessionLimitsDefault, nodeSessions: 2 } });
     const [id] = [await begin(members, n1, { n: 1 }), await begin(members, n1, { n: 1 })];

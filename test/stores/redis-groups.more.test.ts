@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SessionId } from '@limpet/core';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
 import {
   begin,
@@ -10,7 +10,7 @@ import {
   until,
   write,
 } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
-import { silentMs } from '../../packages/session/src/repository/store-health.ts';
+import { LivenessProbes, silentMs } from '../../packages/session/src/repository/store-health.ts';
 import type { RepositoryEngine } from '../../packages/session/src/stores.ts';
 import {
   ask,
@@ -32,6 +32,25 @@ const isReached = (node: RepositoryEngine): Promise<boolean> =>
     () => true,
     () => false,
   );
+
+/** Stops the clock of each probe short of `silentMs`, so that no connection is replaced for its silence until the result is called. */
+function holdProbes(): () => void {
+  let isHeld = true;
+  const { ask: askServer } = LivenessProbes.prototype;
+  const probes = vi.spyOn(LivenessProbes.prototype, 'ask');
+  onTestFinished(() => probes.mockRestore());
+  probes.mockImplementation(function (this: LivenessProbes, server, question, ms, late) {
+    let waitedMs = 0;
+    return askServer.call(this, server, question, ms, () => {
+      waitedMs += ms;
+      if (!isHeld || waitedMs < silentMs) late();
+    });
+  });
+  return () => {
+    expect(probes).toHaveBeenCalled();
+    isHeld = false;
+  };
+}
 
 describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () => {
   const ends: (() => Promise<void>)[] = [];
@@ -112,10 +131,10 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
       await until(() => isServed(node, there), 'a session of another master');
       return node;
     };
-    // Several nodes, because the library picks a server at random. One that waits for the dead master goes on only after `silentMs`.
-    const startedAtMs = performance.now();
+    // Several nodes, because the library picks a server at random. One that waits for the dead master would go on only after `silentMs`.
+    const release = holdProbes();
     const [late] = await Promise.all([start(), ...Array.from({ length: 7 }, start)]);
-    expect(performance.now() - startedAtMs).toBeLessThan(silentMs);
+    release();
     await expect(read(late, away)).rejects.toThrow('does not respond');
     replica.signal('SIGCONT');
     await until(() => isServed(late, away), 'the successor');
