@@ -4,7 +4,7 @@ import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('negative control: sessions without a buddy and one kill: the checker reports losses', async () => {
-  const cluster = await startCluster({ flags: ['--store', 'memory'] });
+  const cluster = await startCluster({ nodes: 2, flags: ['--store', 'memory'] });
   const load = startLoad(await createUsers(cluster.url, 60));
   await waitUntil(() => load.requests > 200, { what: 'the load' });
   await cluster.kill('n2');

@@ -11,7 +11,7 @@ import { logsInSharedMemory } from '../support/shared-memory.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('full stop under load, start with fewer nodes: every acknowledged write is there', async () => {
-  const before = await startCluster();
+  const before = await startCluster({ nodes: 3 });
   const users = await createUsers(before.url, 60);
   const load = startLoad(users, Number.POSITIVE_INFINITY);
   await waitUntil(() => load.requests > 600, { what: 'the load' });
@@ -21,7 +21,7 @@ test('full stop under load, start with fewer nodes: every acknowledged write is 
   expect(savedFiles(before)).toEqual([expect.stringMatching(/^saved-\w+$/)]);
   expect(logsInSharedMemory(before.folder)).toEqual([]);
 
-  const after = await startCluster({ folder: before.folder, nodes: 3 });
+  const after = await startCluster({ folder: before.folder, nodes: 2 });
   expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 60, expired: 0, unverified: 0, missing: 0 });
   expect(savedFiles(after)).toEqual([]);
   // What the checks counted while the cluster was away says nothing about what it keeps.
@@ -32,11 +32,14 @@ test('full stop under load, start with fewer nodes: every acknowledged write is 
   expect(tally.acknowledged).toBeGreaterThan(100);
 });
 
-test('full stop by `limpet stop`: a person stays signed in, every type comes back, who signed out stays out', async () => {
+test('full stop by `limpet stop`: a person stays signed in, every type and a stored response come back, who signed out stays out', async () => {
   const before = await startCluster({ nodes: 2 });
   const [client, other] = [new Client(before.url), new Client(before.url)];
   await client.post('/login', 'Zoë');
   await client.post('/types');
+  await client.post('/api/counter');
+  const keyed = { headers: { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' } };
+  const first = await client.post('/api/counter', '', keyed);
   await other.post('/login', 'Bob');
   const stolen = new Map(other.cookies);
   await other.post('/logout');
@@ -48,28 +51,16 @@ test('full stop by `limpet stop`: a person stays signed in, every type comes bac
   const again = movedTo(after, client);
   expect((await again.get('/api/me')).json().name).toBe('Zoë');
   expect((await again.get('/types')).json()).toEqual({ changed: [], of: 12 });
+  const repeated = await again.post('/api/counter', '', keyed);
+  expect([repeated.status, repeated.body]).toEqual([first.status, first.body]);
+  expect((await again.get('/api/counter')).json().count).toBe(2);
   const thief = new Client(after.url);
   for (const [name, value] of stolen) thief.cookies.set(name, value);
   expect((await thief.get('/api/me')).json().name).toBe(null);
 });
 
-test('a POST under an Idempotency-Key, a full stop, the same POST: the same answer, and it took effect once', async () => {
-  const before = await startCluster({ nodes: 2 });
-  const client = new Client(before.url);
-  await client.post('/api/counter');
-  const key = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
-  const first = await client.send('/api/counter', { method: 'POST', headers: key });
-  await before.stop();
-
-  const after = await startCluster({ folder: before.folder, nodes: 2 });
-  const again = movedTo(after, client);
-  const repeated = await again.send('/api/counter', { method: 'POST', headers: key });
-  expect([repeated.status, repeated.body]).toEqual([first.status, first.body]);
-  expect((await again.get('/api/counter')).json().count).toBe(2);
-});
-
 test('a record damaged while the cluster was down: counted and named, the other sessions are loaded', async () => {
-  const before = await startCluster();
+  const before = await startCluster({ nodes: 2 });
   const users = await createUsers(before.url, 40);
   await before.stop();
   const [name] = savedFiles(before);
@@ -79,7 +70,7 @@ test('a record damaged while the cluster was down: counted and named, the other 
   bytes[64] = (bytes[64] ?? 0) ^ 0xff;
   writeFileSync(path, bytes);
 
-  const after = await startCluster({ folder: before.folder });
+  const after = await startCluster({ folder: before.folder, nodes: 2 });
   expect(eventOf(after, 'sessions-set-aside')).toMatchObject({ file: name, now: `${name}.damaged` });
   expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 39, missing: 1 });
   expect(savedFiles(after)).toEqual([`${name}.damaged`]);

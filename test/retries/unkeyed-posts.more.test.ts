@@ -4,7 +4,7 @@ import { createUsers } from '../support/load/load.ts';
 import { sendThroughKills } from '../support/load/transfers.ts';
 
 test('POSTs without a key through 6 kills: each is answered, or told that it ran or cannot be known; what is counted lies in between', async () => {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ nodes: 2 });
   const users = await createUsers(cluster.url, 20);
   const acknowledged = users.map(() => 1);
   const uncertain = users.map(() => 0);

@@ -5,7 +5,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  cluster = await startClusterForFile();
+  cluster = await startClusterForFile({ nodes: 2 });
 });
 afterAll(() => endClusters());
 

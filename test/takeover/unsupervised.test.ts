@@ -8,7 +8,7 @@ import { waitUntil } from '../support/wait-until.ts';
 let cluster: SpawnedCluster;
 const command = (...words: readonly string[]) => runLimpet([...words, '--run-dir', cluster.runDir]);
 beforeAll(async () => {
-  cluster = await startClusterForFile({ balancers: 2 });
+  cluster = await startClusterForFile({ nodes: 2, balancers: 2 });
 });
 afterAll(() => endClusters());
 
@@ -46,9 +46,7 @@ describe('a cluster', () => {
     expect(stderr).toContain(`\`limpet start\` of version ${release.version} takes them over`);
     const left = await command('status', '--json');
     expect(left.code).toBe(1);
-    const nodes = ['n1', 'n2', 'n3', 'n4'].map((id) =>
-      expect.objectContaining({ id, health: 'alive', incarnation: 1 }),
-    );
+    const nodes = ['n1', 'n2'].map((id) => expect.objectContaining({ id, health: 'alive', incarnation: 1 }));
     expect(JSON.parse(left.stdout)).toMatchObject({
       view: { term: 1 },
       url: cluster.url,

@@ -17,6 +17,8 @@ test('bodies that are being read: as many bytes as there is room for; one more: 
   expect((await rig.ask(request('/', ['Content-Length: 1'], 'POST', 'x'))).response?.status).toBe(200);
   const third = await begin(100, 2);
   expect((await first.finals(1))[0]?.status).toBe(408);
+  // The balancer would wait for the rest of a body that it has invited.
+  first.send('x');
   await first.closed();
   expect(rig.upstream.requests).toHaveLength(1);
   for (const [client, rest] of [

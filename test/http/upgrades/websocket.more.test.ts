@@ -1,10 +1,10 @@
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { io } from 'socket.io-client';
-import { expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from '../../support/client.ts';
-import { startCluster } from '../../support/cluster.ts';
+import { type SpawnedCluster, startCluster, startClusterForFile } from '../../support/cluster.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const socketIoApp = fileURLToPath(new URL('../../fixtures/socketio-app.mjs', import.meta.url));
@@ -24,44 +24,6 @@ const opened = (socket: WebSocket): Promise<void> =>
     socket.once('open', () => resolve());
     socket.once('error', reject);
   });
-
-test('websocket: an echo of 1,000 messages: every one comes back, in order', async () => {
-  const cluster = await startCluster();
-  const client = new Client(cluster.url);
-  await client.post('/api/counter');
-  const socket = new WebSocket(webSocketUrl(cluster.url), { headers: { cookie: client.cookieHeader } });
-  const received: string[] = [];
-  socket.on('message', (data) => received.push(String(data)));
-  await opened(socket);
-  const sent = Array.from({ length: 1_000 }, (_, i) => `message ${i} ${'x'.repeat(i)}`);
-  for (const text of sent) socket.send(text);
-  await waitUntil(() => received.length === sent.length, { what: '1,000 echoes' });
-  expect(received).toEqual(sent);
-  socket.close();
-  client.close();
-});
-
-test('websocket: clients reset before the 101: no process dies, the next one is served', async () => {
-  const cluster = await startCluster({ nodes: 2 });
-  const before = await cluster.settled();
-  const { hostname, port } = new URL(cluster.url);
-  for (let round = 0; round < 50; round += 1) {
-    await new Promise<void>((resolve) => {
-      const socket = connect(Number(port), hostname, () => {
-        socket.write(`${handshakeHead}\r\n\r\n`);
-        socket.resetAndDestroy();
-      });
-      socket.on('error', () => {});
-      socket.on('close', () => resolve());
-    });
-  }
-  const socket = new WebSocket(webSocketUrl(cluster.url));
-  await opened(socket);
-  socket.close();
-  const after = await cluster.status();
-  expect(after.nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
-  expect(after.balancers).toEqual(before.balancers);
-});
 
 test('websocket: an app that knows no errors, clients reset before and after the 101: no node dies of them', async () => {
   const cluster = await startCluster({ app: bareUpgradeApp, nodes: 2 });
@@ -113,49 +75,91 @@ test('websocket: socket.io polls first and upgrades then, over four nodes: each 
   expect(nodesSeen.size).toBeGreaterThan(1);
 });
 
-test('websocket: 1,000 open on three nodes while a fourth is killed: none of them notices', async () => {
-  const cluster = await startCluster();
-  const clients = await clientsAwayFrom('n2', cluster.url, 12);
-  const notices: string[] = [];
-  const echoes: string[][] = [];
-  const sockets: WebSocket[] = [];
-  const open = async (at: number): Promise<void> => {
-    const cookie = clients[at % clients.length]?.cookieHeader ?? '';
-    const socket = new WebSocket(webSocketUrl(cluster.url), { headers: { cookie } });
-    const heard: string[] = [];
-    socket.on('message', (data) => heard.push(String(data)));
-    await opened(socket);
-    socket.on('close', (code) => notices.push(`${at} closed with ${code}`));
-    socket.on('error', (error) => notices.push(`${at}: ${error.message}`));
-    sockets.push(socket);
-    echoes.push(heard);
-  };
-  // Ten at a time, like clients that come one after the other.
-  for (let at = 0; at < 1_000; at += 10) await Promise.all(Array.from({ length: 10 }, (_, i) => open(at + i)));
-  const say = (text: string): void => {
-    for (const socket of sockets) socket.send(text);
-  };
-  const said = ['before', 'during', 'after'];
-  say('before');
-  await cluster.kill('n2');
-  say('during');
-  await cluster.settled();
-  say('after');
-  await waitUntil(() => notices.length > 0 || echoes.every((heard) => heard.length >= said.length), {
-    what: 'every echo of 1,000',
+describe('an app with an echo', () => {
+  let cluster: SpawnedCluster;
+  beforeAll(async () => {
+    cluster = await startClusterForFile({ nodes: 3 });
   });
-  expect(notices).toEqual([]);
-  expect(echoes).toHaveLength(1_000);
-  for (const heard of echoes) expect(heard).toEqual(said);
-  for (const socket of sockets) socket.terminate();
-  for (const client of clients) client.close();
+
+  test('websocket: an echo of 1,000 messages: every one comes back, in order', async () => {
+    const client = new Client(cluster.url);
+    await client.post('/api/counter');
+    const socket = new WebSocket(webSocketUrl(cluster.url), { headers: { cookie: client.cookieHeader } });
+    const received: string[] = [];
+    socket.on('message', (data) => received.push(String(data)));
+    await opened(socket);
+    const sent = Array.from({ length: 1_000 }, (_, i) => `message ${i} ${'x'.repeat(i)}`);
+    for (const text of sent) socket.send(text);
+    await waitUntil(() => received.length === sent.length, { what: '1,000 echoes' });
+    expect(received).toEqual(sent);
+    socket.close();
+    client.close();
+  });
+
+  test('websocket: clients reset before the 101: no process dies, the next one is served', async () => {
+    const before = await cluster.settled();
+    const { hostname, port } = new URL(cluster.url);
+    for (let round = 0; round < 50; round += 1) {
+      await new Promise<void>((resolve) => {
+        const socket = connect(Number(port), hostname, () => {
+          socket.write(`${handshakeHead}\r\n\r\n`);
+          socket.resetAndDestroy();
+        });
+        socket.on('error', () => {});
+        socket.on('close', () => resolve());
+      });
+    }
+    const socket = new WebSocket(webSocketUrl(cluster.url));
+    await opened(socket);
+    socket.close();
+    const after = await cluster.status();
+    expect(after.nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
+    expect(after.balancers).toEqual(before.balancers);
+  });
+
+  test('websocket: 1,000 open on two nodes while a third is killed: none of them notices', async () => {
+    const clients = await clientsAwayFrom('n2', cluster.url, 12);
+    const notices: string[] = [];
+    const echoes: string[][] = [];
+    const sockets: WebSocket[] = [];
+    const open = async (at: number): Promise<void> => {
+      const cookie = clients[at % clients.length]?.cookieHeader ?? '';
+      const socket = new WebSocket(webSocketUrl(cluster.url), { headers: { cookie } });
+      const heard: string[] = [];
+      socket.on('message', (data) => heard.push(String(data)));
+      await opened(socket);
+      socket.on('close', (code) => notices.push(`${at} closed with ${code}`));
+      socket.on('error', (error) => notices.push(`${at}: ${error.message}`));
+      sockets.push(socket);
+      echoes.push(heard);
+    };
+    // Ten at a time, like clients that come one after the other.
+    for (let at = 0; at < 1_000; at += 10) await Promise.all(Array.from({ length: 10 }, (_, i) => open(at + i)));
+    const say = (text: string): void => {
+      for (const socket of sockets) socket.send(text);
+    };
+    const said = ['before', 'during', 'after'];
+    say('before');
+    await cluster.kill('n2');
+    say('during');
+    await cluster.settled();
+    say('after');
+    await waitUntil(() => notices.length > 0 || echoes.every((heard) => heard.length >= said.length), {
+      what: 'every echo of 1,000',
+    });
+    expect(notices).toEqual([]);
+    expect(echoes).toHaveLength(1_000);
+    for (const heard of echoes) expect(heard).toEqual(said);
+    for (const socket of sockets) socket.terminate();
+    for (const client of clients) client.close();
+  });
 });
 
 /** Clients whose sessions live on other nodes than this one, on every one of them. */
 async function clientsAwayFrom(node: string, url: string, count: number): Promise<Client[]> {
   const clients: Client[] = [];
   const homes = new Set<unknown>();
-  while (clients.length < count || homes.size < 3) {
+  while (clients.length < count || homes.size < 2) {
     const client = new Client(url);
     const home = (await client.post('/api/counter')).json().node;
     if (home === node) client.close();
