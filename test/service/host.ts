@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
@@ -32,21 +32,22 @@ async function prepare(line: string, folder: string, ...args: string[]): Promise
   return stdout.trim();
 }
 
-/** Makes a file once for all runs. */
-async function cached(name: string, make: (file: string) => Promise<unknown>): Promise<string> {
+/** Makes `$file` with a line for bash, once for all runs. Test files that need it meanwhile wait. */
+async function cached(name: string, line: string, folder: string, ...args: string[]): Promise<string> {
   const file = join(cache, name);
   mkdirSync(cache, { recursive: true });
-  if (!existsSync(file)) await make(file);
+  const once = 'file=$1; shift; exec 9>"$file.lock"; flock 9; test ! -e "$file" || exit 0';
+  await prepare(`${once}; ${line}`, folder, file, ...args);
   return file;
 }
 
-const buildFormer = (file: string, folder: string, commit: string): Promise<string> =>
-  prepare(
-    'mkdir "$2" && cd "$2" && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$3"',
+const buildFormer = (folder: string, commit: string): Promise<string> =>
+  cached(
+    `limpet-${commit}.tgz`,
+    'mkdir "$2" && cd "$2" && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$file"',
     folder,
     repositoryRoot,
     commit,
-    file,
   );
 
 /** Debian 13. Its host has Debian's own Node, which cannot change its user. */
@@ -61,15 +62,10 @@ export class TestHost {
   async boot(suite = process.env.LIMPET_HOST_SUITE ?? ''): Promise<void> {
     const folder = this.#folder;
     const digest = createHash('sha256').update(readFileSync(script)).digest('hex').slice(0, 12);
-    const image = await cached(`test-host-${suite}${digest}.tar`, (file) =>
-      prepare('"$1" image "$2" "$3"', folder, script, file, suite),
-    );
+    const image = await cached(`test-host-${suite}${digest}.tar`, '"$1" image "$file" "$2"', folder, script, suite);
     await prepare('"$1" create . "$2"', folder, script, image);
     for (const [name, commit] of Object.entries(earlierReleases))
-      cpSync(
-        await cached(`limpet-${commit}.tgz`, (file) => buildFormer(file, folder, commit)),
-        this.pathOf(`/srv/${name}.tgz`),
-      );
+      cpSync(await buildFormer(folder, commit), this.pathOf(`/srv/${name}.tgz`));
     this.write('/srv/shop/app.mjs', readmeApp);
     this.write('/srv/load.mjs', readFileSync(new URL('load.mjs', import.meta.url), 'utf8'));
     await prepare('npm run --silent pack -- --out "$1"', repositoryRoot, this.pathOf('/srv/shop'));
