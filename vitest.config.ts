@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { configDefaults, defineConfig, type Plugin } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { hangMs } from './test/support/wait-until.ts';
 
 // With NODE_EXTRA_CA_CERTS set, Node 20 parses every CA certificate at each start, and the tests start thousands of processes. Only
@@ -23,8 +24,8 @@ const builtSources: Plugin = {
   },
 };
 
-/** `npm test` builds first. Any other run of unit tests reads the source, so that it needs no build after an edit. */
-const isJustBuilt = process.env.npm_lifecycle_event === 'test';
+/** `npm test` and `npm run test:all` build first. Any other run of unit tests reads the source, so that it needs no build after an edit. */
+const isJustBuilt = ['test', 'test:all'].includes(process.env.npm_lifecycle_event ?? '');
 
 /** A mocked module, and the schema that `session()` has declared, stay in their process, so these files cannot share one. */
 const isolated = readdirSync(join(import.meta.dirname, 'packages'))
@@ -57,10 +58,20 @@ const projects = [
   { name: 'cluster', include: ['test/**/*.test.ts'], isShared: true },
 ];
 
+/** Vitest begins with the largest files. A short file that plays generated cases takes minutes, and would keep one worker busy at the end. */
+class GeneratedFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isGenerated = ({ moduleId }: TestSpecification): number =>
+      Number(/\/generated\/|\/(?:corpus|fuzz|matrix)\.long\./.test(moduleId));
+    return (await super.sort(files)).sort((a, b) => isGenerated(b) - isGenerated(a));
+  }
+}
+
 export default defineConfig({
   test: {
     // Most tests wait for other processes or for timers, which would leave one of two cores idle.
     maxWorkers: 4,
+    sequence: { sequencer: GeneratedFirst },
     teardownTimeout: 20_000,
     projects: projects.map(({ name, include, isUnit = false, isShared = false }, at) => ({
       plugins: !isUnit || (isShared && isJustBuilt) ? [builtSources] : [],

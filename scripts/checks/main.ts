@@ -9,7 +9,7 @@ import type { JsonTestResults } from 'vitest/reporters';
 import { ciParts, otherParts, type Part } from './parts.ts';
 import { findMissing, findNode, installPrograms } from './programs.ts';
 
-/** The limit ends what hangs, not what is slow: on a busy machine, a part in the background gets time only when the others have ended. */
+/** The limit ends what hangs, not what is slow: on a busy machine, a part of the queue `idle` gets time only when the others have ended. */
 const partMsMax = 3 * 60 * 60_000;
 /** This many lines of a test's error are repeated, so that the end of the output shows what went wrong. */
 const errorLinesMax = 12;
@@ -40,25 +40,26 @@ function readVitestReport(path: string): PartResult {
 }
 
 async function runPart(name: string, part: Part): Promise<PartResult> {
-  const { command, isVitest, needs = [], probe, node, isBackground } = part;
+  const { command, isVitest, needs = [], probe, node, queue = 'main' } = part;
   const probed = probe === undefined ? null : spawnSync('bash', ['-c', probe], { encoding: 'utf8' });
   if (probed !== null && probed.status !== 0)
     return { passed: 0, failures: [], skipped: (probed.stdout + probed.stderr).trim() };
   const missing = findMissing(needs);
   if (missing.length > 0) return failed(`not run: install ${missing.join(', ')} (names of Debian)`);
-  const nodeFolder = node === undefined ? undefined : findNode(node);
+  const isOwnNode = node === undefined || node === Number.parseInt(process.versions.node, 10);
+  const nodeFolder = isOwnNode ? undefined : findNode(node);
   if (nodeFolder === null) return failed(`not run: Node ${node} could not be downloaded`);
   const [log, report] = [`${out}/${name}.log`, `${out}/${name}.json`];
   rmSync(report, { force: true });
   const line = isVitest ? `${command} --reporter=default --reporter=json --outputFile.json='${report}'` : command;
-  const output = isBackground ? openSync(log, 'w') : 'inherit';
-  const child = spawn('nice', ['-n', isBackground ? '19' : '0', 'bash', '-c', line], {
+  const output = queue === 'main' ? 'inherit' : openSync(log, 'w');
+  const child = spawn('nice', ['-n', queue === 'idle' ? '19' : '0', 'bash', '-c', line], {
     env: { ...process.env, OUT: '.ci/out', PATH: [nodeFolder ?? [], process.env['PATH']].flat().join(delimiter) },
     stdio: ['ignore', output, output],
     timeout: partMsMax,
   });
   const [code, signal] = await once(child, 'exit');
-  if (isBackground) console.log(`\n=== ${name} has ended\n${readFileSync(log, 'utf8')}`);
+  if (queue !== 'main') console.log(`\n=== ${name} has ended\n${readFileSync(log, 'utf8')}`);
   let result: PartResult = { passed: Number(code === 0), failures: [] };
   try {
     if (isVitest) result = readVitestReport(report);
@@ -88,16 +89,20 @@ const chosen = chooseParts(process.argv.slice(2));
 mkdirSync(out, { recursive: true });
 installPrograms(chosen.flatMap(([, { needs = [] }]) => needs));
 
-const running: Promise<PartResult & { readonly name: string; readonly seconds: number }>[] = [];
-for (const [name, part] of chosen) {
-  const began = process.uptime();
-  console.log(`\n=== ${name}: ${part.about} (at ${Math.round(began)} s)`);
-  const ended = runPart(name, part).then((result) => ({ ...result, name, seconds: process.uptime() - began }));
-  running.push(ended);
-  if (!part.isBackground) await ended;
-}
-
-const results = await Promise.all(running);
+/** The last part that has entered each queue. */
+const queues = new Map<Part['queue'], Promise<unknown>>();
+const results = await Promise.all(
+  chosen.map(([name, part]) => {
+    const { about, queue = 'main' } = part;
+    const ended = Promise.resolve(queues.get(queue)).then(async () => {
+      const began = process.uptime();
+      console.log(`\n=== ${name}: ${about} (at ${Math.round(began)} s)`);
+      return { ...(await runPart(name, part)), name, seconds: process.uptime() - began };
+    });
+    queues.set(queue, ended);
+    return ended;
+  }),
+);
 console.log(`\n=== sum, after ${Math.round(process.uptime())} s`);
 for (const { name, seconds, passed, failures, skipped } of results) {
   const outcome =

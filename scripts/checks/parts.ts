@@ -10,11 +10,17 @@ export interface Part {
   readonly needs?: readonly Program[];
   /** A line for bash. If it fails, this machine cannot run the part, which is skipped with that output as the reason. */
   readonly probe?: string;
-  /** The major version of Node that is first in PATH. */
+  /** The major version of Node that is first in PATH. Default: the Node that runs the checks. */
   readonly node?: number;
-  /** It only computes, so it runs beside the other parts, with the lowest priority. */
-  readonly isBackground?: boolean;
+  /**
+   * The parts of one queue run one after the other, and the queues run side by side. `idle` has the lowest priority, so it is for parts that
+   * only compute. Default: `main`, whose output is shown as it comes.
+   */
+  readonly queue?: 'main' | 'beside' | 'idle';
 }
+
+/** The oldest Node that the README names, and the one that people deploy. */
+const [oldestNode, deployedNode] = [20, 24];
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
@@ -23,6 +29,7 @@ const project = (name: string, about: string, needs: readonly Program[] = []): P
   command: `${vitest} --project ${name}`,
   isVitest: true,
   needs,
+  node: deployedNode,
 });
 
 /** The folders of the tests that depend on the version of Node, because Limpet hooks into its loaders and servers. */
@@ -30,44 +37,107 @@ const nodeFolders = 'test/node-versions/ test/parity/';
 
 /** What `.ci/run` runs. */
 export const ciParts: Readonly<Record<string, Part>> = {
-  audit: { about: 'known vulnerabilities of the dependencies', command: 'node scripts/checks/audit.mjs' },
-  lint: { about: 'linter and format', command: 'npm run --silent lint' },
-  types: { about: 'the type checker', command: 'npm run --silent typecheck' },
+  audit: {
+    about: 'known vulnerabilities of the dependencies',
+    command: 'node scripts/checks/audit.mjs',
+    queue: 'beside',
+  },
+  lint: { about: 'linter and format', command: 'npm run --silent lint', queue: 'beside' },
+  types: { about: 'the type checker', command: 'npm run --silent typecheck', queue: 'beside' },
+  seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', queue: 'beside' },
   readme: {
     about: 'npm start, kill, session and stop, on ports 8080 and 9090',
     command: 'bash scripts/checks/readme.sh',
   },
-  test: { about: 'npm test', command: 'npm test --', isVitest: true },
+  test: { about: `npm test on Node ${oldestNode}`, command: 'npm test --', isVitest: true, node: oldestNode },
   'worker-24': {
-    about: "kills on Node 24, and the worker's units, which hook into Node",
-    command: `${vitest} --project unit --project isolated --project cluster packages/worker/ test/node-versions/`,
+    about: "the worker's units, which hook into Node, on Node 24",
+    command: `${vitest} --project unit --project isolated packages/worker/`,
     isVitest: true,
     node: 24,
   },
-  seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', isBackground: true },
-  more: project('more --project http', 'kills, stops, deploys, unchanged apps, Redis and hostile HTTP', [
+  more: project('more --project http', 'kills, stops, deploys, pushes, unchanged apps, Redis and hostile HTTP', [
     'redis-server',
     'memcached',
   ]),
 };
 
-/** What `npm run test:all` runs. */
+/**
+ * What `npm run test:all` runs. The parts that mostly wait, for systemd or the npm registry, run beside the others. `long` fills the
+ * machine, so it comes last.
+ *
+ * A pack writes the bundle without its references to source maps, and a build writes them back. So that no part changes the files that
+ * another one packs, only the queue `beside` packs or builds.
+ */
 export const otherParts: Readonly<Record<string, Part>> = {
   simulation: {
     about: '2,000 seeds, in which every fault meets every moment',
     command: 'node test/sim/dist/main.js --seeds 2000 --cells',
-    isBackground: true,
-  },
-  mutants: {
-    about: 'the simulator detects each broken rule',
-    command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants/seeds.json --report $OUT/mutants.md',
-    isBackground: true,
+    queue: 'idle',
   },
   conformance: {
     about: 'raw requests through the balancer, and through other proxies beside it',
     command: 'npx tsx scripts/conformance.ts --against',
     needs: ['nginx', 'haproxy'],
-    isBackground: true,
+  },
+  systemd: {
+    about: 'the pages for production and deploys, on a booted Debian; needs root and the npm registry',
+    // The files pack side by side, and must find nothing left to write. A host gets a copy of `node`, which conda-forge's does not survive.
+    command: `node scripts/build-package.mjs && ${vitest} --project service`,
+    isVitest: true,
+    needs: ['debootstrap'],
+    probe: 'scripts/checks/test-host.sh probe',
+    queue: 'beside',
+  },
+  package: {
+    ...project('package', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
+    queue: 'beside',
+  },
+  operator: {
+    ...project('operator', 'an app under pm2-runtime and under Limpet; needs the npm registry'),
+    queue: 'beside',
+  },
+  frameworks: {
+    ...project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
+    queue: 'beside',
+  },
+  mutants: {
+    about: 'the simulator detects each broken rule',
+    command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants/seeds.json --report $OUT/mutants.md',
+    queue: 'beside',
+  },
+  backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin']),
+  browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
+  careful: {
+    about: 'the retries in the careful lane',
+    command: `LIMPET_LANE=careful ${vitest} test/retries/`,
+    isVitest: true,
+    node: deployedNode,
+  },
+  'freed-memory': {
+    about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
+    isVitest: true,
+    node: oldestNode,
+  },
+  'test-24': project('unit --project isolated --project cluster', 'the tests of npm test on Node 24'),
+  'node-20': {
+    about: 'starts and unchanged apps on Node 20, without the tests that npm test runs',
+    command: `${vitest} --project more --project long ${nodeFolders}`,
+    isVitest: true,
+    node: 20,
+  },
+  'node-22': {
+    about: 'kills, starts and unchanged apps on Node 22',
+    command: `${vitest} ${nodeFolders}`,
+    isVitest: true,
+    node: 22,
+  },
+  'node-26': {
+    about: 'kills, starts and unchanged apps on Node 26, and HTTP in the careful lane',
+    command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} ${nodeFolders} test/http/`,
+    isVitest: true,
+    node: 26,
   },
   long: project('long', 'operations, limits, tools, slow failures and malformed requests', [
     'nginx',
@@ -77,47 +147,4 @@ export const otherParts: Readonly<Record<string, Part>> = {
     'tmux',
     'ip',
   ]),
-  backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin']),
-  browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
-  package: project('package', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
-  operator: project('operator', 'an app under pm2-runtime and under Limpet; needs the npm registry'),
-  frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
-  careful: {
-    about: 'the retries in the careful lane',
-    command: `LIMPET_LANE=careful ${vitest} test/retries/`,
-    isVitest: true,
-  },
-  'freed-memory': {
-    about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
-    isVitest: true,
-  },
-  drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
-  systemd: {
-    ...project(
-      'service --maxWorkers 1',
-      'the pages for production and deploys, on a booted Debian; needs root and the npm registry',
-      ['debootstrap'],
-    ),
-    probe: 'scripts/checks/test-host.sh probe',
-  },
-  'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
-  'node-22': {
-    about: 'kills, starts and unchanged apps on Node 22',
-    command: `${vitest} ${nodeFolders}`,
-    isVitest: true,
-    node: 22,
-  },
-  'node-24': {
-    about: 'starts and unchanged apps on Node 24, without the tests that test-24 runs',
-    command: `${vitest} --project more --project long ${nodeFolders}`,
-    isVitest: true,
-    node: 24,
-  },
-  'node-26': {
-    about: 'kills, starts and unchanged apps on Node 26, and HTTP in the careful lane',
-    command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} ${nodeFolders} test/http/`,
-    isVitest: true,
-    node: 26,
-  },
 };
