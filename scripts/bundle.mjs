@@ -2,7 +2,6 @@
 // declarations. It writes only changed files, and each atomically, because a cluster may be starting from them.
 // `--without-maps` omits the references to source maps, which the package does not include.
 import {
-  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -65,12 +64,17 @@ const { outputFiles } = await build({
   write: false,
   logLevel: 'warning',
 });
+
+function writeChanged(path, text) {
+  if (existsSync(path) && readFileSync(path, 'utf8') === text) return;
+  writeFileSync(`${path}.new`, text);
+  renameSync(`${path}.new`, path);
+}
+
 mkdirSync(bundle, { recursive: true });
 for (const { path, text: built } of outputFiles) {
   const text = values['without-maps'] ? built.replace(/^\/\/# sourceMappingURL=.*\n?$/m, '') : built;
-  if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
-  writeFileSync(`${path}.new`, text);
-  renameSync(`${path}.new`, path);
+  writeChanged(path, text);
 }
 const wanted = new Set(outputFiles.map(({ path }) => path));
 for (const entry of readdirSync(bundle, { withFileTypes: true }))
@@ -79,4 +83,4 @@ for (const entry of readdirSync(bundle, { withFileTypes: true }))
 const declarations = imported.map((name) => `limpet/dist/${name}.d.ts`);
 writeDeclarations(join(root, 'packages'), declarations, join(bundle, 'types'));
 // Configuration files refer to the schema by its path in the installed package.
-copyFileSync(join(face, 'config.schema.json'), join(root, 'config.schema.json'));
+writeChanged(join(root, 'config.schema.json'), readFileSync(join(face, 'config.schema.json'), 'utf8'));

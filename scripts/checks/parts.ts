@@ -24,12 +24,27 @@ const [oldestNode, deployedNode] = [20, 24];
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
+/**
+ * The Node 24 of conda-forge has another nghttp2 than Node's own, which ends a whole connection for one malformed stream. So this folder
+ * runs on Node 20 and 26.
+ */
+const http2Folder = 'test/http/http2/';
+
 const project = (name: string, about: string, needs: readonly Program[] = []): Part => ({
   about,
-  command: `${vitest} --project ${name}`,
+  command: `${vitest} --project ${name} --exclude '${http2Folder}**'`,
   isVitest: true,
   needs,
   node: deployedNode,
+});
+
+/** A project that installs packages, with the machine's own Node and npm. */
+const withRegistry = (name: string, about: string, needs: readonly Program[] = []): Part => ({
+  about: `${about}; needs the npm registry`,
+  command: `${vitest} --project ${name}`,
+  isVitest: true,
+  needs,
+  queue: 'beside',
 });
 
 /** The folders of the tests that depend on the version of Node, because Limpet hooks into its loaders and servers. */
@@ -45,6 +60,13 @@ export const ciParts: Readonly<Record<string, Part>> = {
   lint: { about: 'linter and format', command: 'npm run --silent lint', queue: 'beside' },
   types: { about: 'the type checker', command: 'npm run --silent typecheck', queue: 'beside' },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', queue: 'beside' },
+  http2: {
+    about: `hostile HTTP/2 on Node ${oldestNode}`,
+    command: `${vitest} --project http ${http2Folder}`,
+    isVitest: true,
+    node: oldestNode,
+    queue: 'beside',
+  },
   readme: {
     about: 'npm start, kill, session and stop, on ports 8080 and 9090',
     command: 'bash scripts/checks/readme.sh',
@@ -89,18 +111,9 @@ export const otherParts: Readonly<Record<string, Part>> = {
     probe: 'scripts/checks/test-host.sh probe',
     queue: 'beside',
   },
-  package: {
-    ...project('package', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
-    queue: 'beside',
-  },
-  operator: {
-    ...project('operator', 'an app under pm2-runtime and under Limpet; needs the npm registry'),
-    queue: 'beside',
-  },
-  frameworks: {
-    ...project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
-    queue: 'beside',
-  },
+  package: withRegistry('package', 'the package, and the commands of the manual', ['curl']),
+  operator: withRegistry('operator', 'an app under pm2-runtime and under Limpet'),
+  frameworks: withRegistry('frameworks', 'apps of real frameworks', ['chromium']),
   mutants: {
     about: 'the simulator detects each broken rule',
     command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants/seeds.json --report $OUT/mutants.md',
@@ -116,7 +129,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ ${http2Folder}`,
     isVitest: true,
     node: oldestNode,
   },
