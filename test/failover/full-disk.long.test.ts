@@ -16,7 +16,7 @@ async function startOnSmallDisk(): Promise<{ readonly cluster: SpawnedCluster; r
   mkdirSync(runDir, { mode: 0o700 });
   const script = 'mount -t tmpfs -o size=4m,mode=700 none "$0" && exec "$@"';
   const through = (command: readonly string[]) => ['unshare', '-Urm', 'sh', '-c', script, runDir, ...command];
-  const cluster = await startCluster({ folder, through });
+  const cluster = await startCluster({ folder, through, nodes: 2 });
   return { cluster, filler: join(`/proc/${cluster.supervisor.pid}/root`, runDir, 'filler') };
 }
 
@@ -50,7 +50,7 @@ test('the disk is full when a node dies: failed over and told; with room again t
 
   rmSync(filler);
   const before = told().length;
-  await cluster.kill('n3');
+  await cluster.kill('n1');
   await cluster.settled();
   expect(told()).toHaveLength(before);
   expect(await load.end()).toMatchObject({ lost: 0, doubled: 0, failedReads: 0 });

@@ -1,9 +1,14 @@
 import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { Client, type TestResponse } from '../support/client.ts';
-import { startCluster } from '../support/cluster.ts';
+import { type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 
 const demoApp = fileURLToPath(new URL('../../packages/demo/dist/app.js', import.meta.url));
+
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  cluster = await startClusterForFile({ app: demoApp, nodes: 2 });
+});
 
 /** What every answer of somebody signed in says. */
 interface Facts {
@@ -23,7 +28,7 @@ const post = (
   client.post(path, JSON.stringify(body), { headers: { 'content-type': 'application/json', ...headers } });
 
 test('demo: signed in, overview from the ledger, the node is killed: the next answer is warm, on another node, the same balance', async () => {
-  const cluster = await startCluster({ app: demoApp });
+  await cluster.settled();
   const client = new Client(cluster.url);
   expect((await post(client, '/api/sign-in', { account: 'user one' })).status).toBe(200);
 
@@ -42,7 +47,7 @@ test('demo: signed in, overview from the ledger, the node is killed: the next an
 });
 
 test('demo: a transfer is repeated with the same Idempotency-Key after a kill: made once', async () => {
-  const cluster = await startCluster({ app: demoApp });
+  await cluster.settled();
   const client = new Client(cluster.url);
   await post(client, '/api/sign-in', { account: 'user two' });
   const before = (await client.get('/api/balance')).json<Facts & { [key: string]: unknown }>();
