@@ -45,6 +45,9 @@ const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 's
 /** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
   ...ownParts.map((name) => ({ name, include: [`test/${name}/*.test.ts`], isUnit: false, isShared: false })),
+  // Apart, because they cannot run on conda-forge's Node 24. Its nghttp2 ends a whole connection for one malformed stream.
+  { name: 'http2-long', include: ['test/http/http2/*.long.test.ts'] },
+  { name: 'http2', include: ['test/http/http2/*.test.ts'], isShared: true },
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
   { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts'] },
   { name: 'http', include: ['test/http/**/*.test.ts'], isShared: true },

@@ -1,15 +1,7 @@
 // Bundles the built modules of all workspaces into packages/limpet/bundle (packages/worker/DESIGN.md), with their type
 // declarations. It writes only changed files, and each atomically, because a cluster may be starting from them.
 // `--without-maps` omits the references to source maps, which the package does not include.
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';

@@ -24,15 +24,9 @@ const [oldestNode, deployedNode] = [20, 24];
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
-/**
- * The Node 24 of conda-forge has another nghttp2 than Node's own, which ends a whole connection for one malformed stream. So this folder
- * runs on Node 20 and 26.
- */
-const http2Folder = 'test/http/http2/';
-
 const project = (name: string, about: string, needs: readonly Program[] = []): Part => ({
   about,
-  command: `${vitest} --project ${name} --exclude '${http2Folder}**'`,
+  command: `${vitest} --project ${name}`,
   isVitest: true,
   needs,
   node: deployedNode,
@@ -62,7 +56,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', queue: 'beside' },
   http2: {
     about: `hostile HTTP/2 on Node ${oldestNode}`,
-    command: `${vitest} --project http ${http2Folder}`,
+    command: `${vitest} --project http2`,
     isVitest: true,
     node: oldestNode,
     queue: 'beside',
@@ -129,7 +123,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ ${http2Folder}`,
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
     isVitest: true,
     node: oldestNode,
   },
