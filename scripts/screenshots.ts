@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as span } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Page } from 'playwright-core';
-import { stableUptimeMs } from '../packages/supervisor/src/processes/back-off.ts';
+import { stableUptimeMs } from '../packages/supervisor/src/rules/operations/back-off.ts';
 import { openBrowser } from '../test/support/browser.ts';
 import { startCluster } from '../test/support/cluster.ts';
 // @ts-expect-error: the benchmarks have no types

@@ -1,4 +1,5 @@
 import { installVirtualHost } from './machine/host.ts';
+import { simParts } from './options.ts';
 import { addResult, emptyTotals } from './totals.ts';
 
 /*
@@ -16,6 +17,7 @@ const [first, seeds, step, ticks, keepsLog] = process.argv.slice(2).map(Number) 
   number,
   number,
 ];
+const only = simParts.find((part) => part === process.argv.at(-1)) ?? null;
 let tally = emptyTotals();
 const tell = () =>
   new Promise<void>((resolve) => {
@@ -27,7 +29,7 @@ const tell = () =>
 const batch = 25;
 
 for (let at = 0; at < seeds; at += step) {
-  const result = await playSeed(first + at, ticks, keepsLog === 1);
+  const result = await playSeed(first + at, ticks, keepsLog === 1, only);
   addResult(tally, result);
   if (keepsLog === 1) process.stdout.write(`${result.log.join('\n')}\n`);
   if (tally.seeds >= batch) await tell();

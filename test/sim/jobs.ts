@@ -1,5 +1,6 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import type { SimPart } from './options.ts';
 import { addTotals, emptyTotals, type SeedTotals } from './totals.ts';
 
 export interface SeedBatch {
@@ -8,6 +9,7 @@ export interface SeedBatch {
   readonly ticks: number;
   readonly jobs: number;
   readonly keepsLog: boolean;
+  readonly only: SimPart | null;
   readonly progress: (tally: SeedTotals) => void;
 }
 
@@ -31,7 +33,7 @@ export async function playSeeds(play: SeedBatch): Promise<SeedTotals> {
 
 function playJob(play: SeedBatch, job: number, total: SeedTotals): Promise<void> {
   const { first, seeds, ticks, jobs, keepsLog } = play;
-  const given = [first + job, seeds - job, jobs, ticks, Number(keepsLog)];
+  const given = [first + job, seeds - job, jobs, ticks, Number(keepsLog), play.only];
   const child = fork(childPath, given.map(String), { execArgv, stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
   let complaint = '';
   child.stderr?.on('data', (chunk: Buffer) => {

@@ -40,22 +40,24 @@ async function play(): Promise<number> {
     const leftS = ((now - startedAt) / tally.seeds) * (options.seeds - tally.seeds) * 0.001;
     say(`${tally.seeds} of ${options.seeds} seeds, ${tally.failures.length} failed, about ${Math.round(leftS)} s left`);
   };
-  const { seed: first, seeds, ticks, jobs, log: keepsLog } = options;
-  const tally = await playSeeds({ first, seeds, ticks, jobs, keepsLog, progress });
+  const { seed: first, seeds, ticks, jobs, only, log: keepsLog } = options;
+  const tally = await playSeeds({ first, seeds, ticks, jobs, keepsLog, only, progress });
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const failure of tally.failures) sayFailure(failure);
   if (options.report !== null) writeReport(options.report, options, tally, seconds);
   const empty = options.cells ? findEmptyCells(tally.cells) : [];
   for (const cell of empty) say(`never tried: ${cell}`);
-  const { requests = 0, 'workers killed': kills = 0 } = tally.counts;
+  const { requests = 0, 'workers killed': kills = 0, commands = 0 } = tally.counts;
   say(
-    `${tally.seeds} seeds, ${requests} requests, ${kills} kills, ${tally.failures.length} failed, ${seconds.toFixed(1)} s`,
+    `${tally.seeds} seeds, ${requests} requests, ${kills} kills, ${commands} commands, ${tally.failures.length} failed, ${seconds.toFixed(1)} s`,
   );
   return tally.failures.length > 0 || empty.length > 0 ? 1 : 0;
 }
 
 function sayFailure({ seed, what, views, last }: Failure): void {
   say(`\nseed ${seed}: ${what}`);
-  say(`again: npm run sim -- --seed ${seed} --seeds 1 --ticks ${options.ticks} --log`);
+  say(
+    `again: npm run sim -- --seed ${seed} --seeds 1 --ticks ${options.ticks}${options.only === null ? '' : ` --only ${options.only}`} --log`,
+  );
   if (views.length > 0) say(['views:', ...views, 'last events:', ...last].join('\n'));
 }

@@ -1,3 +1,7 @@
+/** The two worlds that each seed plays. */
+export const simParts = ['sessions', 'operations'] as const;
+export type SimPart = (typeof simParts)[number];
+
 /** What `npm run sim` is told. */
 export interface Options {
   /** The first seed. */
@@ -7,6 +11,8 @@ export interface Options {
   readonly ticks: number;
   /** Processes that play at once. */
   readonly jobs: number;
+  /** Null: both worlds. */
+  readonly only: SimPart | null;
   /** Try the simulator itself instead: play with each rule broken, in up to `seeds` seeds (here 2,000 when not told). */
   readonly mutants: boolean;
   /** Only this mutant, or those of this rule. */
@@ -23,7 +29,7 @@ export interface Options {
 
 const numbers = { seed: 1, seeds: 100, ticks: 2_000, jobs: 1 };
 const flags = ['mutants', 'log', 'cells'] as const;
-const texts = ['report', 'mutant', 'known'] as const;
+const texts = ['report', 'mutant', 'known', 'only'] as const;
 
 /** Seeds that a mutant must not live through. */
 const mutantSeeds = 2_000;
@@ -34,6 +40,7 @@ export const help = `npm run sim -- [options]: the whole cluster in virtual time
   --seeds N      how many (${numbers.seeds}; with mutants ${mutantSeeds} at most for each)
   --ticks MS     virtual time in which faults happen (${numbers.ticks})
   --jobs N       processes that play at once (${numbers.jobs})
+  --only WORLD   play only the world of ${simParts.join(' or of ')}
   --log          print the whole log of every seed
   --cells        fail when a cell of the table of faults and moments was never tried
   --report FILE  write a report: JSON when the name ends so, else Markdown
@@ -66,6 +73,8 @@ export function parseOptions(given: readonly string[]): Options {
     } else if (flags.some((flag) => flag === name)) found[name] = true;
     else throw new Error(`unknown option ${given[at]}`);
   }
+  if (found['only'] !== null && !simParts.some((part) => part === found['only']))
+    throw new Error(`--only wants ${simParts.join(' or ')}, not ${found['only']}`);
   found['mutants'] = found['mutants'] === true || found['mutant'] !== null;
   if (found['mutants'] && !given.includes('--seeds')) found['seeds'] = mutantSeeds;
   return found as unknown as Options;

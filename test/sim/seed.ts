@@ -2,15 +2,16 @@ import { defaultPlacementRules, hasMember, isSamePlacementRules } from '@limpet/
 import type { Invariant } from './checkers/invariants.ts';
 import { Tab } from './cluster/client.ts';
 import { fillLog } from './cluster/resting-sessions.ts';
-import { drawSettings, never, restMs, type SimSettings } from './cluster/settings.ts';
+import { drawSettings, never, restMs } from './cluster/settings.ts';
 import { World } from './cluster/world.ts';
 import { FaultInjector } from './faults/faults.ts';
 import { enterWorld } from './machine/host.ts';
 import { Rng } from './machine/rng.ts';
+import { playOperations } from './operations/seed.ts';
+import type { SimPart } from './options.ts';
 
 export interface SeedResult {
   readonly seed: number;
-  readonly settings: SimSettings;
   readonly failure: string | null;
   readonly counts: Readonly<Record<string, number>>;
   readonly coverage: ReadonlyMap<string, number>;
@@ -23,8 +24,28 @@ export interface SeedResult {
 /** Longer than any worker remembers a short-lived session. */
 const forgottenMs = 130_000;
 
-/** One seed, from start to rest. */
-export async function playSeed(seed: number, ticks: number, keepsLog = false): Promise<SeedResult> {
+/** One seed, from start to rest: first in the world of sessions, and then in that of operations. `only`: in just that one. */
+export async function playSeed(
+  seed: number,
+  ticks: number,
+  keepsLog = false,
+  only: SimPart | null = null,
+): Promise<SeedResult> {
+  const first = only === 'operations' ? null : await playSessions(seed, ticks, keepsLog);
+  if (first !== null && (first.failure !== null || only === 'sessions')) return first;
+  const { failure, counts, log } = await playOperations(seed, ticks, keepsLog);
+  return {
+    seed,
+    failure,
+    counts: { ...first?.counts, ...counts },
+    coverage: first?.coverage ?? new Map(),
+    views: log.views,
+    last: failure === null ? [] : log.last,
+    log: keepsLog ? [...(first?.log ?? []), ...log.all] : [],
+  };
+}
+
+async function playSessions(seed: number, ticks: number, keepsLog: boolean): Promise<SeedResult> {
   const settings = drawSettings(seed, ticks, new Rng(seed, 0));
   const world = new World(settings, keepsLog);
   world.log.line('seed', JSON.stringify(settings));
@@ -39,7 +60,7 @@ export async function playSeed(seed: number, ticks: number, keepsLog = false): P
   counts['virtual ms'] = Math.round(world.scheduler.nowMs);
   const { views } = log;
   const last = failure === null ? [] : log.last;
-  return { seed, settings, failure, counts, coverage: coverage.table, views, last, log: keepsLog ? log.all : [] };
+  return { seed, failure, counts, coverage: coverage.table, views, last, log: keepsLog ? log.all : [] };
 }
 
 async function play(world: World): Promise<void> {

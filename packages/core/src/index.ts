@@ -37,6 +37,7 @@ export * from './protocol/counters.ts';
 export * from './protocol/headers.ts';
 export * from './protocol/messages.ts';
 export * from './protocol/store.ts';
+export * from './protocol/verdicts.ts';
 export * from './protocol/welcome.ts';
 export * from './record/budget.ts';
 export * from './record/record.ts';

@@ -1,4 +1,5 @@
 export type * from './base/api-types.ts';
+export { type AppVersion, type DesiredState, initialDesiredState } from './base/desired-state.ts';
 export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from './base/events.ts';
 export { askCluster } from './client/ask-cluster.ts';
 export { findFileErrors } from './client/find-file-errors.ts';
@@ -12,7 +13,11 @@ export type { HeaviestResult, ShownSession } from './cluster/session-finder.ts';
 export type { NodeStatus, Snapshot, Status, VersionStatus } from './cluster/status.ts';
 export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
-export { stableUptimeMs } from './processes/back-off.ts';
+export { stableUptimeMs } from './rules/operations/back-off.ts';
+export type * from './rules/operations/events.ts';
+export { OperationMachine, operationTickMs } from './rules/operations/machine.ts';
+export type { WorkerState } from './rules/operations/nodes.ts';
+export { describeOperations, describeOutlook } from './rules/operations/progress.ts';
 export * from './rules/takeover.ts';
 export { logForSupervisor } from './run-directory/log-files.ts';
 export { listLogs, OutputLogReader } from './run-directory/output-logs.ts';

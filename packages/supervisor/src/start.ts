@@ -6,13 +6,11 @@ import { Admin } from './cluster/admin/admin.ts';
 import { renderMetrics } from './cluster/admin/prometheus.ts';
 import type { AdminBackend } from './cluster/admin/routes.ts';
 import { type ClusterContext, type ClusterOwner, createContext, recordAddresses } from './cluster/context.ts';
-import { advanceVersions } from './cluster/deploys/deploy.ts';
-import { advanceStopFirst } from './cluster/deploys/rollout-stop-first.ts';
 import { killNode, onWorkerEnd } from './cluster/failover.ts';
 import { watchIdleness } from './cluster/idle.ts';
 import { controlHandlers } from './cluster/messages.ts';
-import { advanceRestarts, restartNodes } from './cluster/operations.ts';
-import { publishStandby, rebalance } from './cluster/placement.ts';
+import { perform, readFacts, restartNodes } from './cluster/operations.ts';
+import { rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
 import { reloadCluster } from './cluster/reload.ts';
@@ -23,15 +21,14 @@ import { describeCluster, type Status, snapshotOf } from './cluster/status.ts';
 import { abandonCluster, abortCluster, stopCluster } from './cluster/stop.ts';
 import { applyTakeover, meetOrphans } from './cluster/takeover.ts';
 import { TimelineRecorder } from './cluster/timeline.ts';
-import { stepMembership } from './cluster/view-change.ts';
 import { readEveryMs } from './metrics/rates.ts';
+import { operationTickMs } from './rules/operations/machine.ts';
 import { inUseError, lockRunDirectory } from './run-directory/lock.ts';
 import { rotateAccessLog } from './run-directory/log-files.ts';
 import { assertCompatible, openRunDirectory } from './run-directory/run-directory.ts';
+import { writeDesiredState } from './settings/desired-state-file.ts';
 import { writeOptions } from './settings/recorded-options.ts';
 
-/** How often the time-driven rules run: those of the membership machine, restarts and rollouts. */
-const tickMs = 250;
 const accessLogCheckMs = 10_000;
 
 /** A running cluster, in the process that supervises it. */
@@ -96,8 +93,12 @@ export async function startCluster(
   }
   try {
     const prepared = await prepareCluster(options, run, emit, signal);
+    writeDesiredState(run.desiredState, prepared.desired, prepared.environment.warn);
     const owner = { lock, startedAt, timeline, readAgain };
-    const cluster: ClusterContext = createContext(prepared, owner, (end) => onWorkerEnd(cluster, end));
+    const cluster: ClusterContext = createContext(prepared, owner, (end) => onWorkerEnd(cluster, end), {
+      readFacts: () => readFacts(cluster),
+      perform: (effect) => perform(cluster, effect),
+    });
     await serve(cluster, signal);
     return {
       url: cluster.port.url,
@@ -137,20 +138,15 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
     ownsProcesses = true;
     signal?.addEventListener('abort', () => cluster.serving.reject(signal.reason), { once: true });
     if (takeover === null) {
-      cluster.views.begin(cluster.term, null);
+      cluster.operations.step({ kind: 'begin', term: cluster.term, inherited: null });
       await cluster.control.open(environment.sockets, controlHandlers(cluster));
       signal?.throwIfAborted();
     } else applyTakeover(cluster, takeover);
-    // Pins are only in the views, so an inherited one passes them on.
-    cluster.overrides.replace(cluster.views.view?.homing?.exceptions ?? []);
-    publishStandby(cluster);
     recordAddresses(cluster);
     writeOptions(cluster.run.options, cluster.recorded, cluster.warn);
     cluster.guard = new RunDirectoryGuard(environment, cluster.sessionLog);
     cluster.stopTasks = startTasks(cluster);
-    // An earlier supervisor may have stopped the only worker for a deploy, and then its node must not start again.
-    advanceStopFirst(cluster);
-    cluster.workers.startAll();
+    cluster.operations.step({ kind: 'start' });
     cluster.balancers.startAll();
     await cluster.serving.promise;
   } catch (error) {
@@ -181,7 +177,7 @@ const adminBackendOf = (cluster: ClusterContext): AdminBackend => ({
   },
   metricsText() {
     const failures = new Map([
-      ...cluster.workers.slots.map(({ id, restarts }) => [id, restarts.failures] as const),
+      ...cluster.state.slots.map(({ id, restarts }) => [id, restarts.failures] as const),
       ...cluster.balancers.slots.map(({ name, restarts }) => [name, restarts.failures] as const),
     ]);
     return renderMetrics({ ...cluster.figures.readAll(), failures, status: describeCluster(cluster, 'text') });
@@ -197,13 +193,11 @@ function startTasks(cluster: ClusterContext): () => void {
   const stops = [
     watchIdleness(cluster),
     pace.every(beatMs, () => cluster.health.tick()),
-    pace.every(tickMs, () => {
-      stepMembership(cluster, { kind: 'tick' });
+    pace.every(operationTickMs, () => {
       cluster.earlyErrors.sample(workers.all, performance.now());
       cluster.health.killDebugged(cluster.desired.now.restarts);
-      advanceRestarts(cluster);
-      advanceVersions(cluster);
-      workers.sendInstanceNumbers();
+      cluster.versionTotals.sample(cluster.state.slots);
+      cluster.operations.step({ kind: 'tick' });
       reportInstanceZero(cluster);
     }),
     pace.every(readEveryMs, () => {

@@ -20,6 +20,12 @@ export const invariants = {
     'When faults stop, each session is counted by its buddies, and by none from three seconds after it has expired.',
   room: 'The files stay within the budget. When faults stop and the live sessions fit, writes succeed again within 30 s. A full log takes changes that keep a session’s size. Sessions without a lifetime make room, and no others.',
   progress: 'When faults stop, all nodes return and every request gets a response.',
+  verdict:
+    'Each command ends. If it reports success, the processes are as it says, and it fails only if something has gone wrong.',
+  serving:
+    'No operation ends a worker that gets requests, unless it is the only one. When faults stop, every operation ends and a version serves, unless its start has outlasted the ready timeout. A restart then mends the cluster.',
+  single:
+    'A node never has two processes. With a single node, two processes never serve at once, and only with `--over 0s` do two run the app.',
   crash: 'The product throws no unexpected error.',
 } as const;
 

@@ -22,6 +22,11 @@ export const rules = [
   'admission',
   'retries',
   'query of death',
+  'start',
+  'restart',
+  'rollout',
+  'single node',
+  'verdict',
 ] as const;
 export type Rule = (typeof rules)[number];
 

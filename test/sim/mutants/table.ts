@@ -2,6 +2,7 @@ import { handoverMutants } from './handovers.ts';
 import { logMutants } from './log.ts';
 import { memberMutants } from './members.ts';
 import type { HeldElsewhere, Mutant } from './mutant.ts';
+import { operationMutants } from './operations.ts';
 import { requestMutants } from './requests.ts';
 import { roomMutants } from './room.ts';
 import { sessionMutants } from './sessions.ts';
@@ -13,6 +14,7 @@ export const mutants: readonly Mutant[] = [
   ...memberMutants,
   ...sessionMutants,
   ...requestMutants,
+  ...operationMutants,
 ];
 
 export const heldElsewhere: readonly HeldElsewhere[] = [

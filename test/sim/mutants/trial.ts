@@ -1,6 +1,7 @@
 import { register } from 'node:module';
 import { installVirtualHost } from '../machine/host.ts';
 import { editsOf } from './mutant.ts';
+import { operationMutants } from './operations.ts';
 import { root } from './root.ts';
 import { mutants } from './table.ts';
 
@@ -18,9 +19,11 @@ installVirtualHost();
 const { playSeed } = await import('../seed.ts');
 if (mutant !== null) assertMutated(editsOf(mutant).map(({ file }) => file));
 
+const only = mutant && (operationMutants.includes(mutant) ? 'operations' : 'sessions');
+
 for (const seed of seeds) {
   stdout.write(`${JSON.stringify({ seed: Number(seed) })}\n`);
-  const { failure } = await playSeed(Number(seed), Number(ticks));
+  const { failure } = await playSeed(Number(seed), Number(ticks), false, only);
   if (failure === null) continue;
   stdout.write(`${JSON.stringify({ failure })}\n`);
   break;

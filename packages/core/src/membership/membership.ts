@@ -169,7 +169,9 @@ export class Membership {
   #drain(node: NodeId, nowMs: number): readonly MembershipEffect[] {
     const ring = this.#view?.ring ?? [];
     const serving = ring.length > 0 ? ring : this.#wanted;
-    const others = serving.filter((id) => id !== node && this.#isWanted(id));
+    const others = serving.filter(
+      (id) => id !== node && this.#isWanted(id) && (ring.length > 0 || !this.#standby.includes(id)),
+    );
     if (serving.includes(node) && others.length === 0) {
       // This also cancels a drain that the previous supervisor began.
       const isKnown = this.#out.delete(node);

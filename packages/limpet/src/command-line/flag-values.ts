@@ -114,14 +114,6 @@ export function readVersion(call: Invocation, written: string | undefined, error
 export const readPercent = (call: Invocation, name: string, byDefault: number): number =>
   readFlag(call, name, percent, byDefault);
 
-/** Why the version was rolled back, or null. */
-export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
-  lastRecall?.version === name ? `${name} was rolled back: ${lastRecall.why}` : null;
-
-/** Why the cluster has this version no longer. */
-export const explainRemoval = (status: Status, name: string): string =>
-  recallOf(status, name) ?? `${name} has been removed, and ${status.versions[0]?.name} serves its users`;
-
 /** The node that the command's first word names. `advice` ends the refusal of another word. */
 export function readNode(call: Invocation, advice = ''): string {
   const [word] = call.words;

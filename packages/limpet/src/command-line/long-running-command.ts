@@ -106,38 +106,6 @@ function describeStart({ nodes }: Status): string {
   return ` · ${first.id} has ${left} left ${first.isOverdue ? 'until it is killed' : 'to get ready (--ready-timeout)'}`;
 }
 
-/** Why the command waits in vain for one of these nodes to serve, or null. */
-export function findFailedNode({ nodes, versions }: Status, ids: readonly string[]): string | null {
-  for (const id of ids) {
-    const node = nodes.find((one) => one.id === id);
-    if (node === undefined || !versions.some((one) => one.nodes.includes(id)))
-      return `another command has removed ${id}`;
-    if (node.mode === 'drain') return `another command has drained ${id}`;
-    if (node.givenUp) return `${id} stays down: ${node.reason}`;
-    if (node.failsToStart) return `${id} does not start: ${node.reason}`;
-  }
-  return null;
-}
-
-/** Why none of the version's nodes will serve, or null. */
-export function findFailedVersion(status: Status, name: string): string | null {
-  const { nodes = [] } = status.versions.find((one) => one.name === name) ?? {};
-  const [first = null, ...others] = nodes.map((id) => findFailedNode(status, [id]));
-  return first === null || others.includes(null) ? null : `${name} cannot take the users: ${first}`;
-}
-
-/** Why the rollout waits for the operator, or null. Its target cannot serve, and the supervisor has no version to go back to. */
-export function findStalledRollout(status: Status): string | null {
-  const { rollout, lastRecall, versions } = status;
-  if (rollout === null) return null;
-  if (lastRecall?.version === rollout.from) {
-    const why = findFailedVersion(status, rollout.to);
-    return why && `${rollout.from} has to be rolled back (${lastRecall.why}), but ${why}`;
-  }
-  const isLeft = versions.some(({ name, nodes }) => name === rollout.from && nodes.length === 0);
-  return isLeft || (rollout.moved === 100 && !rollout.isOneStep) ? findFailedVersion(status, rollout.to) : null;
-}
-
 /** `n2: 120 of 5,004 sessions to hand over, 4,800/s, about 1.2 s left`. */
 export function describeMove({ moving }: Status): string {
   if (moving === null) return 'waiting for the cluster to settle';

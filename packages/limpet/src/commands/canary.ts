@@ -1,4 +1,5 @@
 import { duration, whole } from '@limpet/config';
+import { verdicts } from '@limpet/core';
 import {
   type Ask,
   clientCommand,
@@ -10,16 +11,8 @@ import {
   printResult,
   usageError,
 } from '../command-line/command.ts';
-import {
-  explainRemoval,
-  readDestination,
-  readFlag,
-  readPercent,
-  readVersion,
-  recallOf,
-  versionFlags,
-} from '../command-line/flag-values.ts';
-import { findFailedNode, findStalledRollout, runToCompletion } from '../command-line/long-running-command.ts';
+import { readDestination, readFlag, readPercent, readVersion, versionFlags } from '../command-line/flag-values.ts';
+import { runToCompletion } from '../command-line/long-running-command.ts';
 import { formatPoolVersions, formatVersions } from '../output/format-pools.ts';
 
 const sharePercent = 5;
@@ -34,20 +27,8 @@ async function start(call: Invocation, ask: Ask, [file]: readonly string[]): Pro
   });
   return runToCompletion(call, {
     warning: made.warning,
-    isDone: (status) =>
-      status.settled && recallOf(status, made.name) === null && made.nodes.every((node) => status.ring.includes(node)),
+    ...verdicts.canary(made.name, made.nodes),
     describe: () => `${made.name} starts on ${made.nodes.join(' ')}`,
-    failure: (status) => {
-      // The supervisor rolls back a version that does not start. A script may start the next as soon as this returns.
-      if (!status.versions.some(({ name }) => name === made.name)) return explainRemoval(status, made.name);
-      const drained = status.nodes.filter(({ id, mode }) => mode === 'drain' && made.nodes.some((node) => node === id));
-      return recallOf(status, made.name) === null
-        ? findFailedNode(
-            status,
-            drained.map(({ id }) => id),
-          )
-        : null;
-    },
     done: `${made.name} runs on ${made.nodes.join(' ')} and gets ${share} % of the new users`,
   });
 }
@@ -68,10 +49,9 @@ async function recall(call: Invocation, ask: Ask, [version = '']: readonly strin
     return 0;
   }
   return runToCompletion(call, {
-    isDone: ({ versions }) => versions.every(({ name }) => name !== version),
+    ...verdicts.recall(version),
     describe: ({ rollout }) =>
       rollout === null ? `stopping the nodes of ${version}` : `moving the users of ${version} back to ${rollout.to}`,
-    failure: findStalledRollout,
     done: `${version} is removed, and its users have moved back`,
   });
 }

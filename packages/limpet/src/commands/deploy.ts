@@ -1,13 +1,9 @@
 import { duration, options, whole } from '@limpet/config';
+import { verdicts } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
 import { clientCommand, connect, flag, jsonFlag } from '../command-line/command.ts';
-import { explainRemoval, readFlag, readVersion, versionFlags } from '../command-line/flag-values.ts';
-import {
-  describeMove,
-  findFailedVersion,
-  findStalledRollout,
-  runToCompletion,
-} from '../command-line/long-running-command.ts';
+import { readFlag, readVersion, versionFlags } from '../command-line/flag-values.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 
 import { formatAge, ms } from '../output/units.ts';
 
@@ -54,7 +50,7 @@ export const deploy = clientCommand({
     return runToCompletion(call, {
       warning: made.warning,
       endsWorkers: true,
-      isDone: ({ versions, rollout }) => rollout === null && versions[0]?.name === made.name,
+      ...verdicts.deploy(made.name),
       describe: (status) => {
         const { rollout, ring } = status;
         if (rollout === null) return describeMove(status);
@@ -71,11 +67,6 @@ export const deploy = clientCommand({
           ? `${made.name} serves all users, and is watched for errors`
           : `stopping the nodes of ${rollout.from}`;
       },
-      // A script may deploy again as soon as this returns, so the rollback has to be over.
-      failure: (status) =>
-        status.versions.some(({ name }) => name === made.name)
-          ? findStalledRollout(status)
-          : explainFailedDeploy(status, made.name),
       notes: (status) => (made.note === undefined ? describeWait(status) : [made.note]),
       done({ versions: [main, old] }) {
         const names = `the nodes have new names: ${main?.nodes.join(', ')}`;
@@ -102,13 +93,6 @@ function describeWait({ deployWaitMs }: Status): readonly string[] {
   ];
 }
 
-/** Why the version is gone, and what has become of the one that should serve in its place. */
-function explainFailedDeploy(status: Status, name: string): string {
-  const { lastRecall, versions } = status;
-  const more = [findFailedVersion(status, versions[0]?.name ?? ''), lastRecall?.version === name && lastRecall.warning];
-  return [explainRemoval(status, name), ...more.filter(Boolean)].join('. ');
-}
-
 export const rollback = clientCommand({
   name: 'rollback',
   usage: 'rollback [--json]',
@@ -121,14 +105,9 @@ export const rollback = clientCommand({
     const name = await ask('rollback', null);
     return runToCompletion(call, {
       endsWorkers: true,
-      isDone: ({ versions, lastRecall, settled }) =>
-        settled && versions[0]?.name === name && versions.every((one) => one.name !== lastRecall?.version),
+      ...verdicts.rollback(name),
       describe: ({ versions: [main], lastRecall }) =>
         `all users go to ${name}; stopping the nodes of ${main?.name === name ? lastRecall?.version : main?.name}`,
-      failure: (status) =>
-        status.versions.some((one) => one.name === name)
-          ? findFailedVersion(status, name)
-          : explainRemoval(status, name),
       notes: (status) => [...describeWait(status), ...(status.lastRecall?.warning ? [status.lastRecall.warning] : [])],
       done: `${name} serves all users again`,
     });

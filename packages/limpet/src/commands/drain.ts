@@ -1,12 +1,8 @@
 import { duration } from '@limpet/config';
+import { verdicts } from '@limpet/core';
 import { clientCommand, flag, jsonFlag } from '../command-line/command.ts';
 import { findUpstream, readFlag, readTarget } from '../command-line/flag-values.ts';
-import {
-  describeLeaving,
-  describeMove,
-  findFailedNode,
-  runToCompletion,
-} from '../command-line/long-running-command.ts';
+import { describeLeaving, describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 import { describeDrain } from '../output/format-pools.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
@@ -36,17 +32,16 @@ export const drain = clientCommand({
       body: { node, withinMs: readFlag<number | null>(call, '--within', within, null) },
       isDone: (status) => {
         const upstream = findUpstream(status, node);
-        if (upstream !== null) return upstream.mode === 'off';
-        const { nodes, settled } = status;
-        return settled && nodes.every(({ id, mode, pid }) => id !== node || (mode === 'drain' && pid === null));
+        return upstream === null ? verdicts.drain(node).isDone(status) : upstream.mode === 'off';
       },
       describe: (status) => {
         const { drain: progress = null, users = 0 } = findUpstream(status, node) ?? {};
         return progress === null ? describeLeaving(status, node) : describeDrain(node, users, progress);
       },
       failure: (status) => {
-        const mode = findUpstream(status, node)?.mode ?? status.nodes.find(({ id }) => id === node)?.mode;
-        return mode === 'ready' || mode === 'serve' ? `another command has cancelled the drain of ${node}` : null;
+        const upstream = findUpstream(status, node);
+        if (upstream === null) return verdicts.drain(node).failure(status);
+        return upstream.mode === 'serve' ? `another command has cancelled the drain of ${node}` : null;
       },
       done: (status) => (findUpstream(status, node) === null ? `${node} is drained and down` : `${node} is drained`),
     });
@@ -67,12 +62,9 @@ export const undrain = clientCommand({
     return runToCompletion(call, {
       question: 'undrain',
       body: { node },
-      isDone: (status) => {
-        const { ring, next, settled } = status;
-        return findUpstream(status, node)?.mode === 'serve' || (settled && next === null && ring.includes(node));
-      },
+      isDone: (status) => findUpstream(status, node)?.mode === 'serve' || verdicts.undrain(node).isDone(status),
       describe: describeMove,
-      failure: (status) => (findUpstream(status, node) === null ? findFailedNode(status, [node]) : null),
+      failure: (status) => (findUpstream(status, node) === null ? verdicts.undrain(node).failure(status) : null),
       done: `${node} is back in service`,
     });
   },

@@ -1,6 +1,7 @@
+import { verdicts } from '@limpet/core';
 import { clientCommand, connect, jsonFlag, usageError } from '../command-line/command.ts';
 import { readDestination, readSecretArgument, readTarget, sessionIdAdvice } from '../command-line/flag-values.ts';
-import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 import { count } from '../output/units.ts';
 
 export const scale = clientCommand({
@@ -22,19 +23,8 @@ export const scale = clientCommand({
     return runToCompletion(call, {
       question: 'scale',
       body: { nodes },
-      isDone: (status) =>
-        status.settled &&
-        // Nodes of other versions may run too, and those of a removed version may still be stopping.
-        status.versions[0]?.nodes.length === nodes &&
-        status.nodes.length === status.versions.reduce((sum, one) => sum + one.nodes.length, 0) &&
-        status.nodes.every(({ id, mode, givenUp }) => mode === 'drain' || givenUp || status.ring.includes(id)),
+      ...verdicts.scale(nodes),
       describe: (status) => `${count(status.ring.length, 'node')} in service · ${describeMove(status)}`,
-      failure: (status) => {
-        const [main] = status.versions;
-        if (main?.nodes.length !== nodes) return `another command has set the number of nodes to ${main?.nodes.length}`;
-        const wanted = status.nodes.flatMap(({ id, mode }) => (mode === 'ready' ? id : []));
-        return findFailedNode(status, wanted);
-      },
       done: `there are ${nodes} nodes`,
     });
   },

@@ -1,7 +1,7 @@
-import type { Status } from '@limpet/supervisor';
+import { findFailedMainNode, verdicts } from '@limpet/core';
 import { clientCommand, connect, jsonFlag, printResult, usageError } from '../command-line/command.ts';
 import { readNode } from '../command-line/flag-values.ts';
-import { describeMove, findFailedNode, runToCompletion } from '../command-line/long-running-command.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 import { adviseWord } from '../command-line/other-spellings.ts';
 import { formatReload } from '../output/format-events.ts';
 import { count } from '../output/units.ts';
@@ -32,13 +32,11 @@ export const restart = clientCommand({
     if (!isRolling && call.flags.has('--rolling'))
       throw usageError('--rolling restarts all nodes: leave out the node, or --rolling');
     const node = isRolling ? null : readNode(call, adviseWord('restart', call.words[0] ?? '').slice(1));
-    const isLeft = (restarts: readonly string[]) => (node === null ? restarts.length > 0 : restarts.includes(node));
     return runToCompletion(call, {
       question: 'restart',
       endsWorkers: true,
       body: node === null ? null : { node },
-      isDone: ({ restarts, settled, next, ring }) =>
-        settled && next === null && !isLeft(restarts) && (node === null || ring.includes(node)),
+      ...verdicts.restart(node),
       describe: (status) => {
         const left = status.restarts.length;
         const what =
@@ -48,12 +46,6 @@ export const restart = clientCommand({
               ? `${count(left, 'node')} left to restart`
               : 'restarting the last node';
         return `${what} · ${describeMove(status)}`;
-      },
-      failure: (status) => {
-        const down = status.nodes.flatMap(({ id, givenUp }) => (givenUp && status.restarts.length === 0 ? id : []));
-        // While the node is in the queue, the supervisor gives the verdict.
-        const awaited = node === null ? down : isLeft(status.restarts) ? [] : [node];
-        return status.abandonedRestart ?? findFailedNode(status, awaited);
       },
       done: node === null ? 'all nodes were restarted' : `${node} was restarted`,
     });
@@ -78,23 +70,15 @@ export const reload = clientCommand({
     const status = await ask('status', null);
     if (differences.length === 0 && status.nodes.length > 0)
       lines.push('  Limpet has compared the settings and the loaded modules. For other files, run limpet restart');
-    if (!startsWorkers && findFailedNode(status, wantedNodes(status)) === null)
-      return printResult(call, { differences }, lines);
+    if (!startsWorkers && findFailedMainNode(status) === null) return printResult(call, { differences }, lines);
     if (!call.flags.has('--json')) call.screen.lines(lines);
     return runToCompletion(call, {
       endsWorkers: true,
       fields: { differences },
-      isDone: (now) =>
-        now.settled && now.restarts.length === 0 && wantedNodes(now).every((id) => now.ring.includes(id)),
+      ...verdicts.reload(),
       describe: (now) =>
         `${now.restarts.length > 0 ? `${count(now.restarts.length, 'node')} left to restart · ` : ''}${describeMove(now)}`,
-      // While nodes are in the queue, the supervisor gives the verdict.
-      failure: (now) => now.abandonedRestart ?? findFailedNode(now, now.restarts.length > 0 ? [] : wantedNodes(now)),
       done: 'all nodes serve',
     });
   },
 });
-
-/** The nodes of the main version that no command has drained. */
-const wantedNodes = ({ nodes, versions: [main] }: Status): readonly string[] =>
-  nodes.flatMap(({ id, mode }) => (mode === 'ready' && main?.nodes.includes(id) ? id : []));

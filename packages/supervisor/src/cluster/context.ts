@@ -1,6 +1,8 @@
 import { type Config, hasSessionLog } from '@limpet/config';
-import { release, type ViewNumber } from '@limpet/core';
-import type { OptionDifference, Reason } from '../base/events.ts';
+import { release } from '@limpet/core';
+import { availableProcessors } from '@limpet/transport';
+import type { Desired, DesiredState } from '../base/desired-state.ts';
+import type { OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
@@ -15,6 +17,8 @@ import type { ProcessEnvironment } from '../processes/environment.ts';
 import { HealthMonitor } from '../processes/health-monitor.ts';
 import type { PublicPort } from '../processes/public-port.ts';
 import { type WorkerEnd, Workers } from '../processes/workers.ts';
+import { OperationMachine } from '../rules/operations/machine.ts';
+import type { OperationState } from '../rules/operations/state.ts';
 import { Rebalancer } from '../rules/rebalancer.ts';
 import type { OrphanedCluster } from '../run-directory/find-orphans.ts';
 import type { Lock } from '../run-directory/lock.ts';
@@ -24,19 +28,18 @@ import type { ViewHistory } from '../run-directory/view-history.ts';
 import type { CurrentLog } from '../session-log/current-log.ts';
 import { LogWatch } from '../session-log/log-watch.ts';
 import { AppSettings } from '../settings/app-settings.ts';
-import { type DesiredStateFile, nodesOf } from '../settings/desired-state.ts';
 import { type Keys, TicketKeys } from '../settings/keys.ts';
 import { type RecordedOptions, recordOptions } from '../settings/recorded-options.ts';
 import { PinExchange } from '../upstreams/pin-exchange.ts';
 import { Upstreams } from '../upstreams/upstreams.ts';
 import { DeathReports, LostSessions } from './death-reports.ts';
-import { DeployState, Overrides } from './deploys/deploy-state.ts';
 import { MoveTracker } from './move-tracker.ts';
+import { OperationLoop, type OperationRuntime } from './operation-loop.ts';
 import type { RunDirectoryGuard } from './run-directory-guard.ts';
 import { SessionFinder } from './session-finder.ts';
 import { StopState } from './stop-state.ts';
 import type { TimelineRecorder } from './timeline.ts';
-import { ViewLoop } from './view-loop.ts';
+import { ViewPublisher } from './view-publisher.ts';
 
 /** What prepare.ts has found or made in the run directory. */
 export interface PreparedCluster {
@@ -51,7 +54,7 @@ export interface PreparedCluster {
   /** Origin of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
   readonly clockZeroMs: number;
   /** Taken over from an earlier supervisor, or derived from the options. */
-  readonly desired: DesiredStateFile;
+  readonly desired: DesiredState;
   /** The options with which the processes were, or will be, started. */
   readonly recorded: RecordedOptions;
   /** The running processes of an earlier supervisor; null for a fresh start. */
@@ -73,15 +76,19 @@ export interface ClusterOwner {
  * thing that can happen to a cluster.
  */
 export interface ClusterContext
-  extends PreparedCluster,
+  extends Omit<PreparedCluster, 'desired'>,
     ClusterOwner,
     Pick<ProcessEnvironment, 'options' | 'run' | 'control' | 'emit' | 'warn'> {
   phase: 'starting' | 'ready' | 'failed' | 'stopping';
   /** Resolves when requests are served or the cluster was stopped before; rejects when the start fails. */
   readonly serving: ReturnType<typeof defer<void>>;
+  readonly operations: OperationLoop;
+  /** What `operations` knows, for reading. */
+  readonly state: Readonly<OperationState>;
+  readonly desired: Omit<Readonly<Desired>, 'change'>;
   readonly workers: Workers;
   readonly balancers: Balancers;
-  readonly views: ViewLoop;
+  readonly views: ViewPublisher;
   readonly health: HealthMonitor;
   readonly deaths: DeathReports;
   readonly losses: LostSessions;
@@ -107,27 +114,13 @@ export interface ClusterContext
   /** The options in effect, with a digest of the app's file by which a reload detects a change. */
   inEffect: RecordedOptions;
   reloading: Promise<readonly OptionDifference[]> | null;
-  /** The longest time that a worker has needed to be ready; null before the first. */
-  longestStartMs: number | null;
-  /** See `Welcome.lastView`. */
-  lastView: ViewNumber | null;
-  /** See `Welcome.refusing`. */
-  refusing: string | null;
-  /** Counts the restarts and changes of version that an operator has asked for. */
-  codeChanges: number;
   /** A worker has reported that the app keeps users' data in its memory. */
   keepsUsersInMemory: boolean;
-  /** Why the last rolling restart has stopped before its end; null if it has not. */
-  abandonedRestart: Reason | null;
-  /** The last rollback after which an operator has asked for the code on disk again. */
-  pastRecall: DeployState['lastRecall'];
   /** The advice on `NODE_APP_INSTANCE` as it was last logged. */
   instanceAdvice: string | null;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
   readonly appSettings: AppSettings;
-  readonly deploys: DeployState;
-  readonly overrides: Overrides;
   readonly stop: StopState;
   /** Ends the periodic tasks. */
   stopTasks: () => void;
@@ -138,13 +131,19 @@ export function createContext(
   prepared: PreparedCluster,
   owner: ClusterOwner,
   onWorkerEnd: (end: WorkerEnd) => void,
+  runtime: OperationRuntime,
 ): ClusterContext {
-  const { environment, keys, history, port, sessionLog, desired } = prepared;
+  const { environment, keys, history, port, sessionLog } = prepared;
   const { options, run, control, emit, warn } = environment;
   const serving = defer<void>();
-  const workers = new Workers(environment, desired, port.number, onWorkerEnd);
+  const copies = copiesOf(options);
+  const concurrentStartsMax = Math.max(1, Math.floor(availableProcessors() / 2));
+  const settings = { options, copies, keyId: keys.keyId, hasSessionLog: sessionLog !== null, concurrentStartsMax };
+  const machine = new OperationMachine(settings, prepared.desired);
+  const { state } = machine;
+  const { desired } = state;
+  const workers = new Workers(environment, state, port.number, onWorkerEnd);
   const figures = new ClusterMetrics(environment.pace);
-  const membership = { copies: copiesOf(options), keyId: keys.keyId, wanted: nodesOf(desired.now) };
   return {
     ...prepared,
     ...owner,
@@ -155,13 +154,16 @@ export function createContext(
     warn,
     phase: 'starting',
     serving,
+    operations: new OperationLoop(machine, runtime),
+    state,
+    desired,
     workers,
     balancers: new Balancers(environment, port, serving.reject),
-    views: new ViewLoop(membership, history, control, warn),
+    views: new ViewPublisher(history, control, warn),
     health: new HealthMonitor(environment, workers),
     deaths: new DeathReports(),
-    losses: new LostSessions(hasSessionLog(options) && membership.copies === 1, sessionLog),
-    moves: new MoveTracker(workers.slots),
+    losses: new LostSessions(hasSessionLog(options) && copies === 1, sessionLog),
+    moves: new MoveTracker((node) => workers.at(node)),
     pinTimer: null,
     rebalancer: new Rebalancer(keys.rankKey),
     upstreams: new Upstreams({
@@ -189,18 +191,10 @@ export function createContext(
     guard: null,
     inEffect: recordOptions(options, keys),
     reloading: null,
-    longestStartMs: null,
-    lastView: null,
-    refusing: null,
-    codeChanges: 0,
     keepsUsersInMemory: false,
-    abandonedRestart: null,
-    pastRecall: null,
     instanceAdvice: null,
     isCutOff: false,
     appSettings: new AppSettings(),
-    deploys: new DeployState(),
-    overrides: new Overrides(),
     stop: new StopState(),
     stopTasks: (): void => {},
     stopCrashLog: keepCrashLog(run.path),

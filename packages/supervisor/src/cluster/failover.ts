@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration } from '@limpet/config';
-import { attempt, type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
+import { attempt, type Death, formatAddress, LimpetError, type Member, type NodeId, type View } from '@limpet/core';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
 import { within } from '../base/waiting.ts';
 import {
@@ -11,8 +11,6 @@ import {
   isCrash,
   isRequestedExit,
 } from '../processes/death-watch.ts';
-import { describeOverdueEnd } from '../processes/failed-starts.ts';
-import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import {
   findDaemons,
   findRemedy,
@@ -20,15 +18,13 @@ import {
   killDaemons,
   type WorkerChild,
 } from '../processes/start-diagnosis.ts';
+import type { WorkerProcess } from '../processes/worker-process.ts';
 import type { WorkerEnd } from '../processes/workers.ts';
+import type { OperationEffect } from '../rules/operations/events.ts';
+import { describeOverdueEnd } from '../rules/operations/failed-starts.ts';
 import { removeSockets } from '../run-directory/run-directory.ts';
 import { type ClusterContext, copiesOf, isEnding } from './context.ts';
 import { deathReportMs } from './death-reports.ts';
-import { countCrash } from './deploys/rollout-steps.ts';
-import { advanceStopFirst } from './deploys/rollout-stop-first.ts';
-import { onNodeDown } from './operations.ts';
-import { stepMembership } from './view-change.ts';
-import type { PublishedView, ViewEffect } from './view-loop.ts';
 
 /** How long a signalled worker may take to die before `killNode` gives up on it. */
 const killWaitMs = 10_000;
@@ -48,15 +44,14 @@ interface ObservedDeath {
 
 /** All that follows from the end of a worker. Everything up to the view without it happens in the turn that proves the death. */
 export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
-  const { workers } = cluster;
   if ('spawnError' in end) {
-    restartNode(cluster, end.slot, null, ownReason(`it could not be started: ${end.spawnError}`));
-    workers.advance();
+    const why = ownReason(`it could not be started: ${end.spawnError}`);
+    cluster.operations.step({ kind: 'ended', worker: end.worker, why, isKilled: false, downMs: 0 });
     return;
   }
   const { worker, status } = end;
-  const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.leaving;
-  const mayHaveDaemon = worker.readyAt === null && (hasFinished || worker.isHopeless);
+  const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.state.leaving;
+  const mayHaveDaemon = worker.readyAt === null && (hasFinished || worker.state.isHopeless);
   const daemons = mayHaveDaemon ? findDaemons(worker.running.entry, cluster.port.number) : [];
   if (hasFinished && daemons.length > 0) {
     void refuseDaemon(cluster, worker, daemons).then(() => isEnding(cluster) || settleEnd(cluster, worker, status));
@@ -67,29 +62,27 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
 }
 
 function settleEnd(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): void {
-  const { workers, desired } = cluster;
+  const { workers, operations } = cluster;
   const provenAt = performance.now();
   const { slot, incarnation } = worker;
   const observed = describeDeath(cluster, worker, status);
   // The exit status of an inherited process may be unknown.
   const isOrderly = status.kind === 'unknown' ? observed.death.running === null : isRequestedExit(status);
-  if (worker.leaving && isOrderly) {
+  if (worker.state.leaving && isOrderly) {
     cluster.health.step({ kind: 'left', node: slot.id, incarnation });
-    stepMembership(cluster, { kind: 'left', node: slot.id, incarnation });
+    operations.step({ kind: 'exited', worker: worker.state, death: null });
   } else failOver(cluster, worker, observed, provenAt);
   worker.deathReport.resolve(null);
   removeSocketsOf(cluster, observed.death);
   workers.detach(worker);
-  onNodeDown(cluster, slot, worker);
-  // Before the node starts again: the next worker may be of another version.
-  advanceStopFirst(cluster);
-  workers.advance();
-  if ((worker.leaving && worker.downMs === 0) || !desired.wants(slot.id)) {
-    slot.reason = null;
-    if (desired.wants(slot.id)) workers.start(slot);
-  } else restartNode(cluster, slot, worker, explainFailure(cluster, worker, observed));
-  // Again, now that a failed start has its reason.
-  advanceStopFirst(cluster);
+  const why = explainFailure(cluster, worker, observed);
+  operations.step({
+    kind: 'ended',
+    worker: worker.state,
+    why,
+    isKilled: worker.signalAt !== null,
+    downMs: worker.downMs,
+  });
 }
 
 /** A start script that has put its server into the background would do so again, and each of these servers would want the port. */
@@ -98,7 +91,7 @@ async function refuseDaemon(
   worker: WorkerProcess,
   first: readonly WorkerChild[],
 ): Promise<void> {
-  clearTimeout(worker.readyTimer);
+  cluster.operations.step({ kind: 'hopeless', worker: worker.state });
   const until = performance.now() + daemonStartMs;
   const serverOf = (all: readonly WorkerChild[]) => all.find(({ ports }) => ports.length > 0);
   let daemons = first;
@@ -107,7 +100,6 @@ async function refuseDaemon(
     daemons = findDaemons(worker.running.entry, cluster.port.number);
   }
   killDaemons(daemons);
-  worker.isHopeless = true;
   worker.failure ??= 'it has started a daemon and exited, but the server has to stay in the foreground';
   const server = serverOf(daemons) ?? first.at(-1);
   // The command line may contain secrets, so it goes to the log and not into the status.
@@ -124,7 +116,7 @@ function describeDeath(cluster: ClusterContext, worker: WorkerProcess, status: E
   // worker ended by itself, also where it sent itself a signal, or was inherited and has no exit status.
   const isSelf = hung?.clock === 'loop' || (status.kind !== 'exit' && crash !== null && worker.signalAt === null);
   // The last output, with V8's out-of-memory line, may still be unread.
-  if (isCrash(status)) slot.output.finish();
+  if (isCrash(status)) cluster.workers.finishOutput(worker);
   const outOfMemory = isCrash(status) ? worker.outOfMemory : null;
   const death: Death = {
     node: slot.id,
@@ -145,9 +137,8 @@ function failOver(cluster: ClusterContext, worker: WorkerProcess, observed: Obse
   if (cluster.phase === 'stopping' && cluster.balancers.processes.length === 0) return;
   const { death } = observed;
   cluster.health.step({ kind: 'died', death });
-  if (death.cause === 'self') countCrash(cluster, death.node);
-  if (cluster.views.settled) cluster.losses.markRestored();
-  const published = findRemoval(stepMembership(cluster, { kind: 'died', death }));
+  if (cluster.state.settled) cluster.losses.markRestored();
+  const published = findRemoval(cluster.operations.step({ kind: 'exited', worker: worker.state, death }));
   cluster.deaths.stopAwaiting(death.node);
   cluster.losses.missingAtDead += worker.stats.unheld;
   // Without a new view it was no member yet.
@@ -169,19 +160,20 @@ export function failOverUnsupervised(cluster: ClusterContext, members: readonly 
     return { death, thrown: crash?.error ?? null, outOfMemory: null };
   });
   const provenAt = performance.now();
-  const published = findRemoval(stepMembership(cluster, { kind: 'inherited', dead: dead.map(({ death }) => death) }));
+  const published = findRemoval(cluster.operations.step({ kind: 'inherited', dead: dead.map(({ death }) => death) }));
   return published === undefined ? [] : dead.map((one) => openDeathReport(cluster, one, null, published, provenAt));
 }
 
-const findRemoval = (effects: readonly ViewEffect[]): PublishedView | undefined =>
-  effects.find((effect): effect is PublishedView => effect.kind === 'publish' && effect.deaths.length > 0);
+/** The view that announces the deaths. */
+const findRemoval = (effects: readonly OperationEffect[]): View | undefined =>
+  effects.flatMap((effect) => (effect.kind === 'publish' && effect.deaths.length > 0 ? effect.view : []))[0];
 
 /** Returns the report as far as it is known. The final one is an event. `worker` is null if no supervisor saw it die. */
 function openDeathReport(
   cluster: ClusterContext,
   { death, thrown, outOfMemory }: ObservedDeath,
   worker: WorkerProcess | null,
-  { view, diskMs }: PublishedView,
+  view: View,
   provenAt: number,
 ): DeathReport {
   const { keptIn = 'limpet' } = worker?.stats.appSessions ?? {};
@@ -189,7 +181,7 @@ function openDeathReport(
     death,
     view,
     provenAt,
-    diskMs,
+    diskMs: cluster.views.deathDiskMs,
     signalAt: worker?.signalAt ?? null,
     hasBuddies: copiesOf(cluster.options) > 1,
     reportedSessions: worker?.stats.primary ?? null,
@@ -208,9 +200,9 @@ function openDeathReport(
 }
 
 /** Has a balancer send a request as a user of the dead node would, to measure the failover time. Resolves with whether it was served. */
-function sendProbe({ control, views }: ClusterContext, node: NodeId): Promise<boolean> | null {
+function sendProbe({ control, state }: ClusterContext, node: NodeId): Promise<boolean> | null {
   const [balancer] = control.of('balancer');
-  if (balancer === undefined || views.ring.length === 0) return null;
+  if (balancer === undefined || state.ring.length === 0) return null;
   return control.ask(balancer, { kind: 'probe', node }, deathReportMs).then((reply) => reply?.ok === true);
 }
 
@@ -222,7 +214,7 @@ function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnatio
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 function explainFailure(
   { workers }: ClusterContext,
-  { slot, readyAt, hung, failure, overdue, startOutput, downMs }: WorkerProcess,
+  { slot, readyAt, hung, failure, startOutput, downMs, state: { overdue, leaving } }: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {
   if (downMs > 0) return ownReason(`limpet kill keeps it down for ${formatDuration(downMs)}`);
@@ -230,23 +222,11 @@ function explainFailure(
     hung?.why ?? failure ?? (overdue && describeOverdueEnd(overdue)) ?? (thrown === null ? outOfMemory : null);
   const ofApp = thrown ?? startOutput.reason();
   // The output may have the error of a child process, of which the app's own only says that it has failed.
-  const remedy = readyAt === null ? (findRemedy(thrown ?? '') ?? findRemedy(startOutput.reason() ?? '')) : null;
+  const remedy =
+    readyAt === null && !leaving ? (findRemedy(thrown ?? '') ?? findRemedy(startOutput.reason() ?? '')) : null;
   if (remedy !== null) workers.warnOnce(remedy);
   if (own === null && ofApp !== null) return appReason(slot.id, ofApp);
   return ownReason(own ?? `it ended (${death.how})${readyAt === null ? ' before it listened on a port' : ''}`);
-}
-
-/** Starts the node again after its back-off. If all nodes are given up and none has ever served, the cluster has failed. */
-function restartNode(cluster: ClusterContext, slot: NodeSlot, worker: WorkerProcess | null, why: Reason): void {
-  // `limpet kill` is no failure.
-  if (worker?.signalAt == null) slot.restarts.failures += 1;
-  if (cluster.workers.restartLater(slot, worker, why) !== 'givenUp') return;
-  cluster.deaths.stopAwaiting(slot.id, true);
-  stepMembership(cluster, { kind: 'givenUp', node: slot.id });
-  if (!cluster.workers.slots.every(({ givenUp, restarts }) => givenUp && !restarts.everReady)) return;
-  const { text: reason } = slot.reason ?? why;
-  cluster.emit({ kind: 'all-failed', reason });
-  cluster.serving.reject(new LimpetError('LIMPET_ALL_NODES_FAILED', { app: cluster.options.app?.file ?? '', reason }));
 }
 
 async function nextStats(worker: WorkerProcess | null): Promise<void> {
@@ -265,8 +245,8 @@ export async function killNode(
   downMs = 0,
 ): Promise<DeathReport> {
   // No node will count the sessions by taking them over, so the report has only the worker's own figure.
-  if (downMs > 0 && cluster.views.ring.length === 1) await nextStats(cluster.workers.slotOf(node).worker);
-  const { worker } = cluster.workers.slotOf(node);
+  if (downMs > 0 && cluster.state.ring.length === 1) await nextStats(cluster.workers.at(node));
+  const worker = cluster.workers.of(cluster.state.slotOf(node).worker);
   if (worker === null || worker.readyAt === null) throw new LimpetError('LIMPET_NODE_DOWN', { node });
   cluster.environment.pace.markActive();
   worker.signalAt = performance.now();

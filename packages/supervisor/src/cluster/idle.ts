@@ -2,10 +2,10 @@ import { watch } from 'node:fs';
 import { join } from 'node:path';
 import type { ControlMessage } from '../base/control-server.ts';
 import { namesIn } from '../base/files.ts';
-import type { NodeSlot } from '../processes/slot.ts';
+import { isPlacementPublished } from '../rules/operations/members.ts';
+import type { NodeSlot } from '../rules/operations/nodes.ts';
 import { watchNames } from '../run-directory/folder-watch.ts';
 import type { ClusterContext } from './context.ts';
-import { isPlacementPublished } from './placement.ts';
 import { checkAwaited, collectReports } from './reports.ts';
 
 /** Longer than the intervals of all reports, so that the figures are complete when the cluster becomes idle. */
@@ -68,17 +68,17 @@ export function onServing({ environment, desired }: ClusterContext): void {
 
 /** Whether the supervisor waits for something that only its periodic tasks would notice. */
 function isBusy(cluster: ClusterContext): boolean {
-  const { views, desired, workers } = cluster;
+  const { state, desired } = cluster;
   const isChanging = ({ id, worker, givenUp }: NodeSlot): boolean =>
-    desired.wants(id) && !givenUp ? !views.ring.includes(id) : worker !== null;
+    desired.wants(id) && !givenUp ? !state.ring.includes(id) : worker !== null;
   return (
     cluster.phase !== 'ready' ||
-    !views.settled ||
-    views.view?.slowStart !== undefined ||
-    workers.slots.some(isChanging) ||
+    !state.settled ||
+    state.view?.slowStart !== undefined ||
+    state.slots.some(isChanging) ||
     desired.now.restarts.length > 0 ||
     desired.now.rollout !== null ||
-    !isPlacementPublished(cluster) ||
+    !isPlacementPublished(state) ||
     cluster.health.hasDoubts
   );
 }

@@ -1,18 +1,16 @@
-import { formatAddress, LimpetError, type ProcessUsage, Repository } from '@limpet/core';
+import { LimpetError, type ProcessUsage, Repository } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
-import type { NodeSlot } from '../processes/slot.ts';
+import type { NodeSlot } from '../rules/operations/nodes.ts';
 import type { ClusterContext } from './context.ts';
-import { advanceStopFirst } from './deploys/rollout-stop-first.ts';
 import { onActivity, onServing } from './idle.ts';
-import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
 import { runQuery } from './queries.ts';
 import { markFormerServers } from './restart-advice.ts';
-import { checkServing, joinWorker, stepMembership } from './view-change.ts';
+import { checkServing } from './view-change.ts';
 import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
 
 const processors = availableProcessors();
@@ -66,10 +64,7 @@ function admit(cluster: ClusterContext, hello: Hello, peer: ControlPeer): boolea
     cluster.health.sendSuspects(peer);
     if (cluster.options.store instanceof Repository) peer.send({ kind: 'cut-off', isCutOff: cluster.isCutOff });
   }
-  if (worker !== null) {
-    worker.isConnected = true;
-    cluster.workers.advance();
-  }
+  if (worker !== null) cluster.operations.step({ kind: 'connected', worker: worker.state });
   return true;
 }
 
@@ -89,21 +84,17 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.startMemoryBytes ??= message.memoryBytes;
       worker.askedPort = message.askedPort ?? null;
       worker.startInstance = message.startInstance ?? null;
-      joinWorker(cluster, worker);
-      advanceStopFirst(cluster);
+      cluster.operations.step({ kind: 'ready', worker: worker.state });
       return;
     case 'closed':
-      replaceClosedWorker(cluster, worker);
-      if (worker.hasClosedServer) markFormerServers(cluster, worker);
+      cluster.operations.step({ kind: 'closed', worker: worker.state });
+      if (worker.state.hasClosedServer) markFormerServers(cluster, worker);
       return;
     case 'unavailable':
       worker.wasUnavailable = true;
       return;
     case 'refusing':
-      cluster.refusing = formatAddress({ id: node, incarnation });
-      if (cluster.desired.now.rollout?.kind === 'stop-first')
-        cluster.deploys.beginWait(performance.now() - (message.heldMs ?? 0));
-      welcomeBalancers(cluster);
+      cluster.operations.step({ kind: 'refusing', worker: worker.state, heldMs: message.heldMs ?? 0 });
       return;
     case 'replaced':
       markFormerServers(cluster, worker);
@@ -111,13 +102,12 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     case 'done':
       worker.done = message.view;
       for (const report of cluster.deaths.recordTakeover(node, message)) cluster.timeline.promoted(report);
-      stepMembership(cluster, { kind: 'done', node, incarnation, view: message.view });
-      advanceRestarts(cluster);
+      cluster.operations.step({ kind: 'done', node, incarnation, view: message.view });
       return;
     case 'load': {
       const { spareCapacity } = cluster.environment;
       const room = { spare: spareCapacity.measureSpare(performance.now()), isCalm: spareCapacity.isCalm };
-      stepMembership(cluster, { ...message, node, cpu: spareCapacity.cpuOf(node), ...room });
+      cluster.operations.step({ ...message, node, cpu: spareCapacity.cpuOf(node), ...room });
       return;
     }
     case 'beat':
@@ -165,7 +155,7 @@ function publishUserMemory(cluster: ClusterContext): void {
 }
 
 function publishCutOff(cluster: ClusterContext): void {
-  const isCutOff = cluster.workers.all.some(({ isConnected, stats }) => isConnected && stats.isCutOff);
+  const isCutOff = cluster.workers.all.some(({ state, stats }) => state.isConnected && stats.isCutOff);
   if (isCutOff === cluster.isCutOff) return;
   cluster.isCutOff = isCutOff;
   for (const balancer of cluster.control.of('balancer')) balancer.send({ kind: 'cut-off', isCutOff });
@@ -194,10 +184,10 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       cluster.figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
       recordUsage(cluster, peer.name, message.use);
       cluster.versionTotals.skipInherited(peer.name, peer.incarnation, message.nodes);
-      stepMembership(cluster, { kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
+      cluster.operations.step({ kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
       cluster.balancers.refusals.record(message.refusals);
       cluster.rebalancer.recordUserLoad(peer.name, message.users);
-      const capacity = { nodes: cluster.views.view?.ring.length ?? 0, processors };
+      const capacity = { nodes: cluster.state.view?.ring.length ?? 0, processors };
       const overload = cluster.overload.record(
         message.nodes,
         cluster.figures.droppedWrites,
@@ -245,10 +235,11 @@ async function answer(
 }
 
 function recordUsage(cluster: ClusterContext, name: string, use: ProcessUsage): void {
-  const { environment, views, workers, desired, overload } = cluster;
+  const { environment, state, desired, overload } = cluster;
   const isComing = ({ id, worker, givenUp }: NodeSlot): boolean =>
     desired.wants(id) && !givenUp && (worker === null || worker.readyAt === null);
-  const isSteady = views.settled && !workers.slots.some(isComing);
-  const condition = { isBusy: views.isBusy, isSteady, isOverloaded: overload.isOverloaded };
+  const isSteady = state.settled && !state.slots.some(isComing);
+  const isBusy = state.membership?.isBusy(performance.now()) ?? false;
+  const condition = { isBusy, isSteady, isOverloaded: overload.isOverloaded };
   environment.spareCapacity.record(name, use, condition, performance.now());
 }

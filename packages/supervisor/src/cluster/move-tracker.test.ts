@@ -1,6 +1,6 @@
 import { nodeIdAt, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
-import type { NodeSlot } from '../processes/slot.ts';
+import { noStats } from '../base/control-server.ts';
 import { MoveTracker } from './move-tracker.ts';
 
 const nodes = [1, 2, 3, 4].map(nodeIdAt);
@@ -19,8 +19,8 @@ const view: View = {
 const drained: View = { ...view, number: 3, ring: nodes.filter((node) => node !== leaver), leaving: [leaver] };
 
 test('reports all sessions of a drain as left until the others have counted, and then a falling rest and time', () => {
-  const stats = { view, primary: 6_000, unadopted: 0 };
-  const progress = new MoveTracker(nodes.map((id) => ({ id, worker: { stats, done: null } }) as unknown as NodeSlot));
+  const stats = { ...noStats, view, primary: 6_000, unadopted: 0 };
+  const progress = new MoveTracker(() => ({ stats, done: null }));
   progress.published(drained, view);
   expect(progress.get(100)).toMatchObject({ node: leaver, kind: 'drain', total: 6_000, left: 6_000, etaMs: null });
   stats.view = drained;

@@ -1,5 +1,5 @@
 import { compareViews, type NodeId, type View, type ViewNumber } from '@limpet/core';
-import type { NodeSlot } from '../processes/slot.ts';
+import type { WorkerProcess } from '../processes/worker-process.ts';
 
 /** How far a join or a drain is. The sessions are served by their new primaries from its start. */
 export interface MoveProgress {
@@ -27,10 +27,10 @@ interface CurrentMove extends Pick<MoveProgress, 'kind' | 'total'> {
 /** Tracks the current join or drain by the workers' reports. */
 export class MoveTracker {
   #move: CurrentMove | null = null;
-  readonly #slots: readonly NodeSlot[];
+  readonly #workerOf: (node: NodeId) => Pick<WorkerProcess, 'stats' | 'done'> | null;
 
-  constructor(slots: readonly NodeSlot[]) {
-    this.#slots = slots;
+  constructor(workerOf: (node: NodeId) => Pick<WorkerProcess, 'stats' | 'done'> | null) {
+    this.#workerOf = workerOf;
   }
 
   published(view: View, before: View | null): void {
@@ -74,9 +74,5 @@ export class MoveTracker {
     const isCurrent = (seen: ViewNumber | null): boolean => seen !== null && compareViews(seen, view) >= 0;
     if (worker === null || isCurrent(worker.done)) return 0;
     return isCurrent(worker.stats.view) && worker.stats.unadopted > 0 ? worker.stats.unadopted : null;
-  }
-
-  #workerOf(node: NodeId) {
-    return this.#slots.find(({ id }) => id === node)?.worker ?? null;
   }
 }

@@ -1,57 +1,18 @@
-import {
-  defaultPlacementRules,
-  isSamePlacementRules,
-  type NodeId,
-  overridesMax,
-  type PinTarget,
-  type PlacementOverride,
-  type PlacementRules,
-  type SessionFamily,
-} from '@limpet/core';
+import { type NodeId, overridesMax, type PinTarget, type PlacementOverride, type SessionFamily } from '@limpet/core';
+import { nodesOf } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
-import { nodesOf } from '../settings/desired-state.ts';
-import { placementRulesOf, standbyNodesOf } from '../settings/rollout.ts';
 import { type ClusterContext, isEnding } from './context.ts';
-import { reportOperation, stepMembership } from './view-change.ts';
+import { reportOperation } from './view-change.ts';
 
-// What places users besides their hash: the weights of nodes, and pins by an operator, a pin link or the rebalancer.
+// What places users besides their hash and the weights of nodes: pins by an operator, a pin link or the rebalancer.
 
-const nodeWeightMax = 100;
 /** A pin waits a millisecond for each so many that there are: 100 ms at most. */
 const pinsPerMs = 100;
-
-const desiredRules = ({ desired, overrides }: ClusterContext): PlacementRules =>
-  placementRulesOf(desired.now, overrides.all);
-
-export const isPlacementPublished = (cluster: ClusterContext): boolean =>
-  isSamePlacementRules(desiredRules(cluster), cluster.views.view?.homing ?? defaultPlacementRules);
-
-/** Passes changed placement rules to the membership machine. */
-export function publishPlacement(cluster: ClusterContext): void {
-  if (!isPlacementPublished(cluster)) stepMembership(cluster, { kind: 'rules', rules: desiredRules(cluster) });
-}
-
-/** Tells the membership machine which nodes a changeover keeps out of the ring. Call when the rollout has changed. */
-export function publishStandby(cluster: ClusterContext): void {
-  const nodes = standbyNodesOf(cluster.desired.now);
-  stepMembership(cluster, { kind: 'standby', nodes, rules: desiredRules(cluster) });
-}
-
-/** A node with weight 2 gets twice as many users as one with 1. */
-export function weighNode(cluster: ClusterContext, name: string, weight: number): void {
-  const { desired } = cluster;
-  if (!(weight > 0 && weight <= nodeWeightMax))
-    throw badCommand(`a weight is a number above 0, ${nodeWeightMax} at most`);
-  if (!hasTarget(cluster, { kind: 'node', name })) throw badCommand(`there is no node "${name}"`);
-  const { [name]: _, ...weights } = desired.now.weights;
-  desired.change({ weights: weight === 1 ? weights : { ...weights, [name]: weight } });
-  publishPlacement(cluster);
-}
 
 /** Pins the sessions of each user to a target, all in one view; `home` removes the pin. Throws LIMPET_BAD_COMMAND. */
 export function pinUsers(cluster: ClusterContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
   changeOverrides(cluster, users);
-  publishPlacement(cluster);
+  cluster.operations.step({ kind: 'place' });
 }
 
 /** For a page load or a pin link. Those that come at about the same time share a view, which costs the more the more pins it has. */
@@ -59,15 +20,15 @@ export function pinUserSoon(cluster: ClusterContext, family: SessionFamily, to: 
   changeOverrides(cluster, [[family, to]]);
   cluster.pinTimer ??= setTimeout(() => {
     cluster.pinTimer = null;
-    if (!isEnding(cluster)) publishPlacement(cluster);
-  }, cluster.overrides.all.length / pinsPerMs).unref();
+    if (!isEnding(cluster)) cluster.operations.step({ kind: 'place' });
+  }, cluster.state.pins.length / pinsPerMs).unref();
 }
 
 function changeOverrides(cluster: ClusterContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
   for (const [family, to] of users) {
-    const others = cluster.overrides.all.filter((one) => one.family !== family);
+    const others = cluster.state.pins.filter((one) => one.family !== family);
     if (to.kind === 'home') {
-      cluster.overrides.replace(others);
+      cluster.operations.step({ kind: 'pins', pins: others });
       continue;
     }
     const place = resolveTarget(cluster, to);
@@ -77,7 +38,7 @@ function changeOverrides(cluster: ClusterContext, users: readonly (readonly [Ses
     if (alive.length >= overridesMax) {
       throw badCommand(`${overridesMax} users already have a placement override: remove some with --to home`);
     }
-    cluster.overrides.replace([...alive, { family, ...place, since: Date.now() }]);
+    cluster.operations.step({ kind: 'pins', pins: [...alive, { family, ...place, since: Date.now() }] });
   }
 }
 
@@ -91,25 +52,25 @@ export const hasTarget = ({ desired }: ClusterContext, { kind, name }: NamedTarg
 
 /** Throws if the target does not exist. */
 export function resolveTarget({ desired }: ClusterContext, to: NamedTarget): Pick<PlacementOverride, 'arm' | 'node'> {
-  if (to.kind === 'version') return { arm: desired.versionNamed(to.name).arm, node: null };
+  if (to.kind === 'version') return { arm: desired.versionNamed(to.name).versionSlot, node: null };
   const version = desired.now.versions.find(({ nodes }) => nodes.includes(to.name as NodeId));
-  if (to.kind === 'node' && version !== undefined) return { arm: version.arm, node: to.name as NodeId };
+  if (to.kind === 'node' && version !== undefined) return { arm: version.versionSlot, node: to.name as NodeId };
   throw badCommand(`there is no node "${to.name}"; there are ${nodesOf(desired.now).join(' ')}`);
 }
 
 /** Moves the busiest users away from an overloaded node, if --rebalance is on. Call once a second. */
 export function rebalance(cluster: ClusterContext): void {
-  const { views, desired, figures } = cluster;
-  if (!cluster.options.rebalance || views.view === null) return;
-  const nodes = cluster.workers.slots.map(({ id, version }) => ({
+  const { state, desired, figures } = cluster;
+  if (!cluster.options.rebalance || state.view === null) return;
+  const nodes = cluster.state.slots.map(({ id, version }) => ({
     node: id,
     version: version.name,
     cpuSeconds: figures.process(id)?.cpuSeconds,
     isStaying: hasTarget(cluster, { kind: 'node', name: id }),
   }));
   // Half of the placement overrides are reserved for the operator.
-  const mayMove = views.settled && desired.now.rollout === null && cluster.overrides.all.length < overridesMax / 2;
-  const plan = cluster.rebalancer.sample(nodes, views.view, mayMove, performance.now());
+  const mayMove = state.settled && desired.now.rollout === null && cluster.state.pins.length < overridesMax / 2;
+  const plan = cluster.rebalancer.sample(nodes, state.view, mayMove, performance.now());
   if (plan === null) return;
   const { node, cpu, moves } = plan;
   pinUsers(

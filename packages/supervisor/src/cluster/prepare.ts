@@ -10,6 +10,7 @@ import {
 } from '@limpet/core';
 import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
 import { ControlServer } from '../base/control-server.ts';
+import { initialDesiredState } from '../base/desired-state.ts';
 import type { ClusterEvent } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { startTimeOf } from '../base/proc.ts';
@@ -28,7 +29,7 @@ import { ViewHistory } from '../run-directory/view-history.ts';
 import { CurrentLog } from '../session-log/current-log.ts';
 import { loadSessions } from '../session-log/load.ts';
 import { readCurrent, readLogFolder, startsWithLogs } from '../session-log/log-folder.ts';
-import { DesiredStateFile, initialDesiredState, readDesiredState } from '../settings/desired-state.ts';
+import { readDesiredState } from '../settings/desired-state-file.ts';
 import { loadKeys } from '../settings/keys.ts';
 import { compareOptions, recordOptions } from '../settings/recorded-options.ts';
 import { planStart } from '../settings/releases.ts';
@@ -110,7 +111,7 @@ async function prepareNew(
       port: new PublicPort(environment, listeners, listeners.ports),
       sessionLog,
       clockZeroMs: sessionLog?.clockZeroMs ?? clockZeroNow(),
-      desired: new DesiredStateFile(run.desiredState, initial, environment.warn),
+      desired: initial,
       recorded: recordOptions(options, keys),
       inheritance: null,
     };
@@ -170,7 +171,7 @@ async function prepareTakeover(
     port: new PublicPort(environment, listeners, ports),
     sessionLog: path === null ? null : new CurrentLog({ path, run, options, clockZeroMs, loaded, loadedBytes }),
     clockZeroMs,
-    desired: new DesiredStateFile(run.desiredState, stored, environment.warn),
+    desired: stored,
     recorded,
     inheritance: { orphans, differences },
   };

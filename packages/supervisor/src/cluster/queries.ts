@@ -1,4 +1,5 @@
 import {
+  assert,
   familyOf,
   formatPinLink,
   type PinTarget,
@@ -7,17 +8,17 @@ import {
   sipKey,
   unsigned,
 } from '@limpet/core';
+import type { AppProgram } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
+import type { NewVersion, OperationCommand } from '../rules/operations/events.ts';
 import { sessionIdleMs } from '../rules/upstream-drain.ts';
-import { type AppProgram, readProgram } from '../settings/desired-state.ts';
+import { readProgram, toStoredVersion } from '../settings/desired-state-file.ts';
 import type { Keys } from '../settings/keys.ts';
 import { repeatProgram } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
-import { deploy, type NewVersion, recallVersion, setShare, startCanary } from './deploys/deploy.ts';
-import { rollBackDeploy } from './deploys/rollout-switch.ts';
 import { killNode } from './failover.ts';
-import { drainNode, restartNodes, scaleNodes, setPaused, undrainNode } from './operations.ts';
-import { hasTarget, type NamedTarget, pinUsers, resolveTarget, weighNode } from './placement.ts';
+import { restartNodes, setPaused } from './operations.ts';
+import { hasTarget, type NamedTarget, pinUsers, resolveTarget } from './placement.ts';
 import { reloadCluster, withNewEnvironment } from './reload.ts';
 import { collectReports } from './reports.ts';
 import { describeCluster } from './status.ts';
@@ -66,15 +67,19 @@ const queries = {
   drain(cluster, { node, withinMs }: NodeBody & { readonly withinMs?: number | null }) {
     const name = readName('drain', node);
     const forMs = readDelayMs('withinMs', withinMs ?? sessionIdleMs);
-    return isNode(cluster, name) ? drainNode(cluster, name) : cluster.upstreams.drain(name, forMs);
+    return isNode(cluster, name)
+      ? command(cluster, { kind: 'drain', node: name })
+      : cluster.upstreams.drain(name, forMs);
   },
   undrain: (cluster, { node }: NodeBody) =>
-    isNode(cluster, readName('undrain', node)) ? undrainNode(cluster, node) : cluster.upstreams.undrain(node),
+    isNode(cluster, readName('undrain', node))
+      ? command(cluster, { kind: 'undrain', node })
+      : cluster.upstreams.undrain(node),
   async restart(cluster, { node }: Partial<NodeBody>) {
     const name = node === undefined ? null : readName('restart', node);
     await withNewEnvironment(cluster, name === null, () => restartNodes(cluster, name));
   },
-  scale: (cluster, { nodes }: { readonly nodes: number }) => scaleNodes(cluster, Number(nodes)),
+  scale: (cluster, { nodes }: { readonly nodes: number }) => command(cluster, { kind: 'scale', count: Number(nodes) }),
   pause: (cluster, { node }: NodeBody) => setPaused(cluster, readName('pause', node), true),
   resume: (cluster, { node }: NodeBody) => setPaused(cluster, readName('resume', node), false),
   reload: (cluster) => reloadCluster(cluster),
@@ -87,30 +92,46 @@ const queries = {
 
   canary: (cluster, body: VersionBody & { readonly share: number }) =>
     withNewEnvironment(cluster, false, () =>
-      startCanary(cluster, readNewVersion(cluster, body), readNumber('share', body.share)),
+      startVersion(cluster, {
+        kind: 'canary',
+        version: readNewVersion(cluster, body),
+        share: readNumber('share', body.share),
+      }),
     ),
   deploy: (cluster, body: VersionBody & DeployBody) =>
     withNewEnvironment(cluster, true, () =>
-      deploy(cluster, readNewVersion(cluster, body), {
-        overMs: readNumber('overMs', body.overMs),
-        isOverDefault: body.isOverDefault === true,
-        keepMs: readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
+      startVersion(cluster, {
+        kind: 'deploy',
+        version: readNewVersion(cluster, body),
+        times: {
+          overMs: readNumber('overMs', body.overMs),
+          isOverDefault: body.isOverDefault === true,
+          keepMs: readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
+        },
       }),
     ),
-  rollback: (cluster) => rollBackDeploy(cluster),
+  /** Returns the name of the version that is restored. */
+  rollback(cluster) {
+    const reply = cluster.operations.step({ kind: 'rollback' }).find((effect) => effect.kind === 'restored');
+    assert(reply !== undefined, 'a rollback is refused, or restores a version');
+    return reply.name;
+  },
   share(cluster, { version: name, share }: { readonly version: string; readonly share: number }) {
-    if (isOfApp(cluster, { kind: 'version', name })) return setShare(cluster, name, readNumber('share', share));
-    const place = cluster.upstreams.placeOf(name);
+    if (isOfApp(cluster, { kind: 'version', name }))
+      return command(cluster, { kind: 'share', version: name, share: readNumber('share', share) });
+    const fullName = cluster.upstreams.fullNameOf(name);
     throw badCommand(
-      `the shares of ${place} are in the configuration: change versions of its pool, then limpet reload`,
+      `the shares of ${fullName} are in the configuration: change versions of its pool, then limpet reload`,
     );
   },
   /** For a version in a pool, the result is the names of its upstreams. */
   recall: (cluster, { version: name }: { readonly version: string }) =>
-    isOfApp(cluster, { kind: 'version', name }) ? void recallVersion(cluster, name) : cluster.upstreams.recall(name),
+    isOfApp(cluster, { kind: 'version', name })
+      ? command(cluster, { kind: 'recall', version: name })
+      : cluster.upstreams.recall(name),
   weigh: (cluster, { node: name, weight }: NodeBody & { readonly weight: number }) =>
     isOfApp(cluster, { kind: 'node', name })
-      ? weighNode(cluster, name, readNumber('weight', weight))
+      ? command(cluster, { kind: 'weigh', node: name, weight: readNumber('weight', weight) })
       : cluster.upstreams.weigh(name, readNumber('weight', weight)),
   put: (cluster, { session, to }: { readonly session: string; readonly to: PinTarget }) =>
     pinUsers(cluster, [[familyOf(readSessionId(cluster.keys, session)), readTarget(to)]]),
@@ -122,8 +143,8 @@ const queries = {
   },
 
   /** The placement of the id or cookie in `id`, or of a new id. With `create`, a new id gets an empty session. */
-  async session({ keys, views, options, finder }, { id, create }: { readonly id?: string; readonly create?: boolean }) {
-    const placed = placeSession(keys, views.view, options.cookieName, id);
+  async session({ keys, state, options, finder }, { id, create }: { readonly id?: string; readonly create?: boolean }) {
+    const placed = placeSession(keys, state.view, options.cookieName, id);
     const { primary } = placed;
     const isCreated =
       create === true && id === undefined && primary !== null && (await finder.create(placed.id, primary));
@@ -135,15 +156,26 @@ const queries = {
     finder.find(readSessionName(name, options.cookieName)),
   /** Combines the placement computed from the view with the session that the nodes report. */
   async why(cluster, body: { readonly id: string; readonly whole?: boolean }): Promise<WhyResult | WhyPinned> {
-    const { keys, views, options, desired } = cluster;
-    const nodes = cluster.workers.slots.map(({ id }) => id);
+    const { keys, state, options, desired } = cluster;
+    const nodes = cluster.state.slots.map(({ id }) => id);
     const { versions } = desired.now;
-    const why = queryWhy({ keys, view: views.view, cookieName: options.cookieName, nodes, versions }, body);
+    const why = queryWhy({ keys, view: state.view, cookieName: options.cookieName, nodes, versions }, body);
     if (why === null) return await askForPins(cluster, cookiesIn(body.id));
     const found = await cluster.finder.find(why.hash).catch(() => null);
     return { ...why, held: found && { version: found.version, bytes: found.bytes, createdAt: found.createdAt } };
   },
 } satisfies Record<string, (cluster: ClusterContext, body: never) => unknown>;
+
+const command = ({ operations }: ClusterContext, given: OperationCommand): undefined => void operations.step(given);
+
+function startVersion(
+  { operations }: ClusterContext,
+  given: OperationCommand & { readonly kind: 'deploy' | 'canary' },
+) {
+  const reply = operations.step(given).find((effect) => effect.kind === 'started');
+  assert(reply !== undefined, 'a new version is refused, or started');
+  return toStoredVersion(reply.version);
+}
 
 /** Only the balancers know where a cookie of the app's own leads. */
 async function askForPins({ control }: ClusterContext, cookie: string): Promise<WhyPinned> {
@@ -171,8 +203,8 @@ export async function runQuery(cluster: ClusterContext, question: string, body: 
 }
 
 /** A node takes precedence over an upstream of the same name, which can be qualified by its pool: `default/n1`. */
-const isNode = ({ workers, upstreams }: ClusterContext, name: string): boolean =>
-  workers.findSlot(name) !== undefined || upstreams.isNone;
+const isNode = ({ state, upstreams }: ClusterContext, name: string): boolean =>
+  state.findSlot(name) !== undefined || upstreams.isNone;
 
 /** A node or version of the app takes precedence over one of a pool. Without pools, unknown names count as the app's too. */
 const isOfApp = (cluster: ClusterContext, target: NamedTarget): boolean =>
@@ -181,7 +213,7 @@ const isOfApp = (cluster: ClusterContext, target: NamedTarget): boolean =>
 /** Gives a target in a pool its full name. Throws if the target does not exist. */
 function qualifyTarget(cluster: ClusterContext, to: PinTarget): PinTarget {
   if (to.kind === 'home') return to;
-  if (!isOfApp(cluster, to)) return { kind: 'upstream', name: cluster.upstreams.placeOf(to.name) };
+  if (!isOfApp(cluster, to)) return { kind: 'upstream', name: cluster.upstreams.fullNameOf(to.name) };
   resolveTarget(cluster, to);
   return to;
 }

@@ -4,19 +4,12 @@ import { attempt } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
 import { badCommand, type OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
-import { failsToStart } from '../processes/slot.ts';
+import { failsToStart } from '../rules/operations/nodes.ts';
 import { type Keys, loadKeys } from '../settings/keys.ts';
-import {
-  compareRecorded,
-  keepAgreed,
-  readOnce,
-  recordOptions,
-  valuesAsFields,
-  writeOptions,
-} from '../settings/recorded-options.ts';
+import { compareRecorded, keepRunningValues, recordOptions, writeOptions } from '../settings/recorded-options.ts';
 import { resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
-import { restartNodes, scaleNodes } from './operations.ts';
+import { restartNodes } from './operations.ts';
 import { reportOperation } from './view-change.ts';
 import { welcomeBalancers } from './welcome.ts';
 
@@ -58,24 +51,22 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   const givenKeys = loadKeys(given.secretFile, run.keys);
   // A file without any of the running secrets would sign out every user. It may be a mistake, so it waits for a stop.
   const takesSecrets = givenKeys.macKeys.some((key) => hasKey(keys, key));
-  const differences = compareRecorded(before, recordOptions(given, givenKeys)).map((difference): OptionDifference => {
-    const takes = difference.option === 'secrets' && takesSecrets ? 'restart' : difference.takes;
-    return { ...difference, takes: readOnce.some((name) => name === difference.option) ? 'stop' : takes };
-  });
+  const differences = compareRecorded(before, recordOptions(given, givenKeys), 'reload').map(
+    (difference): OptionDifference =>
+      difference.option === 'secrets' && takesSecrets ? { ...difference, takes: 'restart' } : difference,
+  );
   const needs = (how: OptionDifference['takes']): boolean =>
     differences.some(({ takes, isLeft }) => takes === how && !isLeft);
   if (code !== null && !needs('restart')) differences.push(code);
-  const kept = valuesAsFields(before, readOnce);
   // A new password for the same repository applies now. Another repository needs a full stop.
   const store = String(given.store) === String(options.store) ? given.store : options.store;
   const app = given.app && { ...given.app, firstRelease: options.app?.firstRelease ?? options.app?.release };
   changeShared(options, {
-    ...keepAgreed(given, before),
+    ...keepRunningValues(given, before, 'reload'),
     app,
     store,
     secretFile: options.secretFile,
     nodes: given.nodes,
-    ...kept,
   });
   const isNewSigner = takesSecrets && !maySign(cluster, givenKeys.macKeys[0]);
   if (takesSecrets) changeShared(keys, { macKeys: isNewSigner ? joined(keys, givenKeys) : givenKeys.macKeys });
@@ -85,7 +76,7 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   welcomeBalancers(cluster);
   cluster.emit({ kind: 'reloaded', differences });
   try {
-    if (needs('scale')) scaleNodes(cluster, given.nodes);
+    if (needs('scale')) cluster.operations.step({ kind: 'scale', count: given.nodes });
     if (needs('restart')) restartNodes(cluster, null);
   } catch (error) {
     // The configuration is already applied, so this is only a warning.
@@ -97,9 +88,9 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
 
 /** Null if the workers of the main version run the code that is on disk, or are being replaced anyway. */
 async function compareCode(cluster: ClusterContext): Promise<OptionDifference | null> {
-  const { control, desired, workers, deploys, options } = cluster;
+  const { control, desired, state, options } = cluster;
   const { restarts, versions } = desired.now;
-  const slots = workers.slots.filter(({ id }) => desired.main.nodes.includes(id) && desired.wants(id));
+  const slots = state.slots.filter(({ id }) => desired.main.nodes.includes(id) && desired.wants(id));
   const peers = slots.flatMap(({ id }) => (restarts.some(({ node }) => node === id) ? [] : control.of('app', id)));
   const replies = await Promise.all(peers.map((peer) => control.ask(peer, { kind: 'check-modules' }, moduleCheckMs)));
   const { app } = options;
@@ -107,10 +98,10 @@ async function compareCode(cluster: ClusterContext): Promise<OptionDifference | 
   const isOtherRelease = release !== undefined && release !== desired.main.folder;
   const file = isOtherRelease ? 'the link to the release' : replies.find((reply) => reply?.file)?.file;
   // What has kept a node from starting may be a file that no running worker has loaded.
-  const hasFailed = cluster.abandonedRestart !== null || slots.some(failsToStart);
+  const hasFailed = cluster.state.abandonedRestart !== null || slots.some(failsToStart);
   if (!file && !hasFailed) return null;
   // The code on disk may be that of another version, or what a rollback has just withdrawn.
-  const isLeft = versions.length > 1 || (deploys.lastRecall !== null && deploys.lastRecall !== cluster.pastRecall);
+  const isLeft = versions.length > 1 || (state.lastRecall !== null && !state.lastRecall.isOverruled);
   const given = file ? `${file} has changed` : 'a node has failed to start';
   return { option: 'code', running: 'as it was', given, takes: 'restart', ...(isLeft && { isLeft }) };
 }
@@ -123,7 +114,7 @@ export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: b
   const { options, keys, readAgain, warn } = cluster;
   const begin = (): T => {
     const result = act();
-    if (isForAll) cluster.pastRecall = cluster.deploys.lastRecall;
+    if (isForAll) cluster.operations.step({ kind: 'recall-overruled' });
     return result;
   };
   if (options.envFile.length === 0 || readAgain === null) return begin();
@@ -150,9 +141,9 @@ export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: b
 }
 
 /** Whether every node verifies with the key. Until a restart has reached all nodes, some may have the keys of an earlier configuration. */
-const maySign = ({ keys, desired, abandonedRestart }: ClusterContext, key: Uint8Array | undefined): boolean =>
+const maySign = ({ keys, desired, state }: ClusterContext, key: Uint8Array | undefined): boolean =>
   hasKey(
-    desired.now.restarts.length === 0 && abandonedRestart === null ? keys : { macKeys: keys.macKeys.slice(0, 1) },
+    desired.now.restarts.length === 0 && state.abandonedRestart === null ? keys : { macKeys: keys.macKeys.slice(0, 1) },
     key,
   );
 
@@ -163,7 +154,8 @@ function reloadWhenRestarted(cluster: ClusterContext): void {
     stop();
     if (isEnding(cluster)) return;
     const warn = (why: string): void => cluster.warn(`new secrets do not sign yet: ${why}`);
-    if (cluster.abandonedRestart !== null) warn('the restart has failed. Run limpet reload again when the app starts');
+    if (cluster.state.abandonedRestart !== null)
+      warn('the restart has failed. Run limpet reload again when the app starts');
     else reloadCluster(cluster).catch((error: unknown) => warn(reasonOf(error)));
   });
 }

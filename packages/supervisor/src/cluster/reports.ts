@@ -29,7 +29,7 @@ export function checkAwaited(cluster: ClusterContext, nodes: readonly NodeId[]):
   const { pace } = cluster.environment;
   for (const node of nodes) {
     // The exit event of a large process comes late.
-    cluster.workers.findSlot(node)?.worker?.running.check();
+    cluster.workers.at(node)?.running.check();
     const [peer] = cluster.control.of('app', node);
     if (!peer?.takesPings) pace.markActive();
     else if (pace.isIdle) void ping(cluster, peer, false);
@@ -47,9 +47,9 @@ async function ping(cluster: ClusterContext, peer: ControlPeer, wantsTurn: boole
 }
 
 /** Sampled even without a viewer, so that a newly opened dashboard shows the last minutes. */
-export function readRates({ rates, workers, balancers, upstreams }: ClusterContext): void {
+export function readRates({ rates, state, balancers, upstreams }: ClusterContext): void {
   rates.read({
-    nodes: workers.slots.map(({ id }) => id),
+    nodes: state.slots.map(({ id }) => id),
     balancers: balancers.slots.map(({ name }) => name),
     upstreams: upstreams.all,
   });

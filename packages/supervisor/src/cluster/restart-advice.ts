@@ -1,5 +1,7 @@
-import { failsToStart, type WorkerProcess } from '../processes/slot.ts';
-import { versionAt } from '../settings/desired-state.ts';
+import { versionAt } from '../base/desired-state.ts';
+import type { WorkerProcess } from '../processes/worker-process.ts';
+import { failsToStart } from '../rules/operations/nodes.ts';
+import { instanceOrderOf } from '../rules/operations/starts.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { reportOperation } from './view-change.ts';
 
@@ -18,9 +20,9 @@ export function reportInstanceZero(cluster: ClusterContext): void {
 
 /** Null if exactly one worker has started with 0, and while an operation or a start is about to change that. */
 function adviseOnInstanceZero(cluster: ClusterContext): string | null {
-  const { workers, desired } = cluster;
+  const { workers, state, desired } = cluster;
   const { rollout, restarts } = desired.now;
-  const holder = workers.findSlot(workers.instanceOrder[0] ?? '');
+  const holder = state.findSlot(instanceOrderOf(state)[0] ?? '');
   if (holder === undefined || rollout !== null || restarts.length > 0 || isEnding(cluster)) return null;
   const isFailing = failsToStart(holder);
   const running = workers.all.filter(({ slot, readyAt }) => readyAt !== null && desired.wants(slot.id));
@@ -61,7 +63,7 @@ export function markFormerServers(cluster: ClusterContext, worker: WorkerProcess
 }
 
 function adviseOnFormerServers({ workers }: ClusterContext): string | null {
-  const former = workers.all.filter(({ server, leaving }) => server === 'former' && !leaving);
+  const former = workers.all.filter(({ server, state }) => server === 'former' && !state.leaving);
   if (former.length === 0) return null;
   return `the app has closed or replaced its server in one node, but not in ${namesOf(former)}. If it has finished its setup, users still get the setup page there, and could send it again. In that case, run limpet restart --rolling now`;
 }

@@ -15,47 +15,34 @@ import { type Audience, type DeathReport, openReport } from '../base/events.ts';
 import { estimatePairs, findTightest, planHeadroom } from '../metrics/headroom.ts';
 import type { VersionFigures } from '../metrics/version-totals.ts';
 import type { BalancerSlot } from '../processes/balancers.ts';
-import { failsToStart, type NodeSlot } from '../processes/slot.ts';
+import type { NodeSlot } from '../rules/operations/nodes.ts';
+import {
+  describeOperations,
+  describeOutlook,
+  type NodeOutlook,
+  type OperationStatus,
+} from '../rules/operations/progress.ts';
 import type { SessionLogStatus } from '../session-log/log-watch.ts';
-import type { StopFirstRollout } from '../settings/desired-state.ts';
 import { fileOf } from '../settings/releases.ts';
-import { isOneStep } from '../settings/rollout.ts';
 import type { PoolStatus } from '../upstreams/pool-status.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
 import type { MoveProgress } from './move-tracker.ts';
 import { findRestartAdvice } from './restart-advice.ts';
 
 /** The result of `limpet status --json` and `GET /api/status`. */
-export interface Status {
+export interface Status extends OperationStatus {
   readonly view: ViewNumber | null;
   readonly url: string;
   readonly admin: { readonly url: string };
   readonly supervisor: { readonly pid: number; readonly uptimeMs: number };
   readonly balancers: readonly BalancerStatus[];
   readonly nodes: readonly NodeStatus[];
-  readonly ring: readonly string[];
-  /** Always null: a join or drain changes the ring at once. */
-  readonly next: readonly string[] | null;
   /** The join or drain that is under way, null when none is. */
   readonly moving: MoveProgress | null;
   /** The main one first. */
   readonly versions: readonly VersionStatus[];
-  /** The rollout in progress, or null. */
-  readonly rollout: RolloutStatus | null;
-  /** The last rollback since this supervisor began, or null. */
-  readonly lastRecall: { readonly version: string; readonly why: string; readonly warning?: string } | null;
-  /** The longest time for which the last deploy of a single node, or its rollback, has made requests wait; absent if it has not. */
-  readonly deployWaitMs?: number;
-  /** Number of users pinned to a node or a version. */
-  readonly exceptions: number;
-  /** Nodes that `limpet restart` has yet to restart, in order. */
-  readonly restarts: readonly string[];
-  /** Why the last rolling restart has stopped before its end; absent if it has not. */
-  readonly abandonedRestart?: string;
   /** Present from the moment at which a stop closes the port. */
   readonly stopping?: true;
-  /** Every member has taken over its sessions. */
-  readonly settled: boolean;
   /** Always 0: a change is in the session log before its response leaves. */
   readonly unprotected: number;
   /** The death that would leave a survivor with more than 85 % of a processor core to do; null: none would. */
@@ -102,17 +89,6 @@ export interface VersionStatus extends VersionFigures {
   readonly sessions: number;
 }
 
-interface RolloutStatus {
-  readonly from: string;
-  readonly to: string;
-  /** Percent of the users that have left, or are leaving. */
-  readonly moved: number;
-  /** Present if a single node is replaced, so that all users move at once. */
-  readonly isOneStep?: true;
-  /** Present if that node's worker ends before the next one starts. */
-  readonly stage?: StopFirstRollout['stage'];
-}
-
 interface BalancerStatus {
   readonly id: string;
   readonly pid: number | null;
@@ -121,14 +97,11 @@ interface BalancerStatus {
   readonly health: 'alive' | 'starting' | 'suspect' | 'dead';
 }
 
-export interface NodeStatus {
-  readonly id: string;
+export interface NodeStatus extends NodeOutlook {
   readonly pid: number | null;
   readonly incarnation: number;
   /** `starting`: its process is not a member yet, or waits until others have started. */
   readonly health: 'alive' | 'starting' | 'suspect' | 'dead';
-  /** The desired mode. */
-  readonly mode: 'ready' | 'drain';
   /** Out of the ring, and finishing its requests. */
   readonly leaving: boolean;
   /** Stopped by `limpet pause`. */
@@ -158,10 +131,6 @@ export interface NodeStatus {
   readonly ports: readonly string[];
   /** Why the node is suspect, down or was restarted; otherwise null. */
   readonly reason: string | null;
-  /** It will not be started again. */
-  readonly givenUp: boolean;
-  /** Present if its app does not start. Unless the node is given up, Limpet goes on trying. */
-  readonly failsToStart?: true;
   /** Present while its app starts: the time that is left of `--ready-timeout` or, with `isOverdue`, until the worker is killed. */
   readonly start?: { readonly leftMs: number; readonly isOverdue: boolean };
   /** Why the node refuses new sessions, if it does. */
@@ -177,11 +146,11 @@ export interface Snapshot extends HistoryPoint {
 }
 
 export function describeCluster(cluster: ClusterContext, audience: Audience): Status {
-  const { options, workers, desired, losses, deaths } = cluster;
-  const { view, settled } = cluster.views;
+  const { options, workers, state, desired, losses, deaths } = cluster;
+  const { view } = state;
   const refusals = cluster.balancers.refusals.recent(Date.now());
   const restartAdvice = findRestartAdvice(cluster);
-  const nodes = workers.slots.map((slot) => describeNode(cluster, slot, audience));
+  const nodes = state.slots.map((slot) => describeNode(cluster, slot, audience));
   return {
     view: view && { term: view.term, number: view.number },
     url: cluster.port.url,
@@ -189,14 +158,9 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     supervisor: { pid: process.pid, uptimeMs: Math.round(performance.now() - cluster.startedAt) },
     balancers: cluster.balancers.slots.map(describeBalancer),
     nodes,
-    ring: view?.ring ?? [],
-    next: null,
-    ...describeVersions(cluster, nodes, audience),
-    restarts: desired.now.restarts.map(({ node }) => node),
-    ...(cluster.abandonedRestart !== null && { abandonedRestart: cluster.abandonedRestart[audience] }),
+    versions: describeVersions(cluster, nodes),
+    ...describeOperations(state, audience),
     moving: cluster.moves.get(performance.now()),
-    // Without nodes there is nothing to wait for.
-    settled: settled || options.app === null,
     ...(cluster.phase === 'stopping' && { stopping: true }),
     unprotected: 0,
     tight: findTightest(headroomOf(nodes, estimatePairs(view, nodes))),
@@ -225,7 +189,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
 export function snapshotOf(cluster: ClusterContext, audience: Audience): Snapshot {
   const { current, balancers } = cluster.rates;
   const status = describeCluster(cluster, audience);
-  const pairs = estimatePairs(cluster.views.view, status.nodes);
+  const pairs = estimatePairs(cluster.state.view, status.nodes);
   return { ...current, at: Date.now(), status, balancers, pairs, headroom: headroomOf(status.nodes, pairs) };
 }
 
@@ -235,46 +199,25 @@ function headroomOf(nodes: readonly NodeStatus[], pairs: readonly Pair[]): reado
   return planHeadroom(loads, pairs);
 }
 
-function describeVersions(
-  { desired, versionTotals, deploys: { lastRecall, waitedMs }, overrides: { all: overrides } }: ClusterContext,
-  nodes: readonly NodeStatus[],
-  audience: Audience,
-): Pick<Status, 'versions' | 'rollout' | 'lastRecall' | 'deployWaitMs' | 'exceptions'> {
-  const { versions: all, rollout } = desired.now;
+function describeVersions({ desired, versionTotals }: ClusterContext, all: readonly NodeStatus[]): Status['versions'] {
   const sessionsOf = (name: string): number =>
-    nodes.reduce((sum, node) => sum + (node.version === name ? node.sessions.primary : 0), 0);
-  return {
-    versions: all.map(({ name, share, nodes, kept }, at) => ({
-      name,
-      share: at === 0 ? null : share,
-      nodes,
-      sessions: sessionsOf(name),
-      keptUntilMs: kept?.untilMs ?? null,
-      ...versionTotals.of(name),
-    })),
-    rollout: rollout && {
-      from: rollout.from,
-      to: rollout.to,
-      moved: Math.round(100 * rollout.part),
-      ...(isOneStep(rollout) && { isOneStep: true }),
-      ...(rollout.kind === 'stop-first' && { stage: rollout.stage }),
-    },
-    lastRecall: lastRecall && {
-      version: lastRecall.version,
-      why: lastRecall.why[audience],
-      ...(lastRecall.warning !== undefined && { warning: lastRecall.warning }),
-    },
-    ...(waitedMs !== null && { deployWaitMs: waitedMs }),
-    exceptions: overrides.length,
-  };
+    all.reduce((sum, node) => sum + (node.version === name ? node.sessions.primary : 0), 0);
+  return desired.now.versions.map(({ name, share, nodes, kept }, at) => ({
+    name,
+    share: at === 0 ? null : share,
+    nodes,
+    sessions: sessionsOf(name),
+    keptUntilMs: kept?.untilMs ?? null,
+    ...versionTotals.of(name),
+  }));
 }
 
 function describeNode(cluster: ClusterContext, slot: NodeSlot, audience: Audience): NodeStatus {
-  const { health, desired, fullNodes, rates } = cluster;
-  const { view } = cluster.views;
+  const { health, fullNodes, rates } = cluster;
+  const { view } = cluster.state;
   const { table } = cluster.environment;
   const suspicion = health.suspicionOf(slot.id);
-  const { worker } = slot;
+  const worker = cluster.workers.of(slot.worker);
   const full = fullNodes.whyOf(slot.id, performance.now());
   const stats = worker?.stats ?? noStats;
   const sessions = { primary: stats.primary, buddy: stats.buddy };
@@ -284,11 +227,10 @@ function describeNode(cluster: ClusterContext, slot: NodeSlot, audience: Audienc
   const liveBytes = log?.liveBytes ?? bytes + recordBytes * sessions.primary;
   const taken = memoryBytes + (log?.bytes ?? 0);
   return {
-    id: slot.id,
+    ...describeOutlook(cluster.state, slot),
     pid: worker?.running.pid ?? null,
     incarnation: slot.incarnation,
     health: healthOf(slot, view, suspicion),
-    mode: desired.wants(slot.id) ? 'ready' : 'drain',
     leaving: view?.leaving.includes(slot.id) === true,
     paused: worker?.paused === true,
     version: slot.version.name,
@@ -305,14 +247,12 @@ function describeNode(cluster: ClusterContext, slot: NodeSlot, audience: Audienc
     uptimeMs: worker && table.uptimeMsOf(worker.running.pid, Date.now()),
     cpu: worker === null ? 0 : (rates.current.nodes[slot.id]?.cpu ?? 0),
     ports: worker?.ports ?? [],
-    reason: suspicion ?? cluster.earlyErrors.reasonOf(slot.worker) ?? slot.reason?.[audience] ?? null,
-    givenUp: slot.givenUp,
-    ...(failsToStart(slot) && { failsToStart: true }),
-    ...(worker?.runsApp &&
+    reason: suspicion ?? cluster.earlyErrors.reasonOf(worker) ?? slot.reason?.[audience] ?? null,
+    ...(worker?.state.runsApp &&
       worker.readyAt === null && {
         start: {
-          leftMs: Math.max(0, Math.round(worker.dueAt - performance.now())),
-          isOverdue: worker.overdue !== null,
+          leftMs: Math.max(0, Math.round(worker.state.dueAt - performance.now())),
+          isOverdue: worker.state.overdue !== null,
         },
       }),
     ...(full !== null && { full }),

@@ -99,9 +99,8 @@ export async function abandonCluster(cluster: ClusterContext): Promise<void> {
 
 function stopTimers(cluster: ClusterContext): void {
   cluster.stopTasks();
-  cluster.deploys.endTrial();
+  cluster.operations.close();
   cluster.upstreams.close();
-  cluster.workers.stopStarting();
   cluster.balancers.stopStarting();
 }
 

@@ -11,7 +11,6 @@ import { writeOptions } from '../settings/recorded-options.ts';
 import type { ClusterContext } from './context.ts';
 import { failOverUnsupervised } from './failover.ts';
 import { controlHandlers, rejectUntracked } from './messages.ts';
-import { resumeOperations } from './operations.ts';
 
 const tickMs = 10;
 
@@ -89,7 +88,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
   const { term, inherited: view } = takeover;
   const handlers = controlHandlers(cluster);
   cluster.control.handlers = handlers;
-  cluster.views.begin(term, view);
+  cluster.operations.step({ kind: 'begin', term, inherited: view });
   // Of two processes with the same name, the member is kept, or else the newer one.
   const rankOf = ({ entry: { name, incarnation } }: RunningChild): number =>
     view?.members[name]?.incarnation === incarnation ? Number.MAX_SAFE_INTEGER : incarnation;
@@ -109,7 +108,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
   for (const [peer, message] of takeover.queries) handlers.message(peer, message);
   void cluster.port.hold();
   void stopProcesses(cluster.environment, balancers.surplus, cluster.options.stopMs);
-  resumeOperations(cluster);
+  cluster.operations.step({ kind: 'resume' });
   claimSessionLog(cluster);
   // The new options are recorded once all workers that were started with the old ones have ended.
   void Promise.all(workers.processes.map(({ ended }) => ended)).then(() => {
@@ -118,7 +117,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
 }
 
 function register(
-  { workers, balancers, port, health, versionTotals }: ClusterContext,
+  { operations, state, workers, balancers, port, health, versionTotals }: ClusterContext,
   running: RunningChild,
   view: View | null,
 ): void {
@@ -128,9 +127,13 @@ function register(
     balancers.inherit(running);
     versionTotals.inheritBalancer(name, incarnation);
   } else if (role === 'holder') port.attachHolder(running);
+  // A node must not have two processes. The earlier supervisor had lost track of this one.
+  else if (workers.at(name) !== null) running.kill('SIGKILL');
   else if (node !== null) {
     const member = view !== null && hasMember(view, node, incarnation) ? (view.members[node] ?? null) : null;
-    workers.inherit(node, running, member);
+    operations.step({ kind: 'inherit', node, incarnation, member });
+    const { worker } = state.slotOf(node);
+    if (worker !== null) workers.attach(worker, running);
     if (member !== null) health.step({ kind: 'ready', node, incarnation });
   }
 }

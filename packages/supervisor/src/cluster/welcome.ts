@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { shareConfig, type Welcome } from '@limpet/config';
 import type { ControlRole, ServerSettings, VersionPlan } from '@limpet/core';
+import { keptOf } from '../rules/operations/kept-versions.ts';
 import { explainInstanceVariable, planLimits } from '../settings/app-settings.ts';
-import { keptOf } from '../settings/kept-versions.ts';
 import { digestOf } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
 
@@ -25,9 +25,9 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     awaitsRun: isWorker,
     appPortsFile: cluster.run.appPorts,
     startWaitMs: planStartWait(cluster),
-    ...(cluster.lastView !== null && { lastView: cluster.lastView }),
-    ...(cluster.refusing !== null && { refusing: cluster.refusing }),
-    codeChanges: cluster.codeChanges,
+    ...(cluster.state.lastView !== null && { lastView: cluster.state.lastView }),
+    ...(cluster.state.refusing !== null && { refusing: cluster.state.refusing }),
+    codeChanges: cluster.state.codeChanges,
     keepsUsersInMemory: cluster.keepsUsersInMemory,
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),
     ...(port.redirectUrl !== null && { redirect: { to: port.number } }),
@@ -36,7 +36,7 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
 }
 
 /** Twice the longest start, because waiting clients slow the next one. Before any start is known, as long as one may take. */
-function planStartWait({ options, longestStartMs, desired }: ClusterContext): number {
+function planStartWait({ options, desired, state: { longestStartMs } }: ClusterContext): number {
   if (options.hasDeadline) return 0;
   // Nothing is known of a new version's start. It may use up its ready timeout twice, and then the old version has to start.
   if (desired.now.rollout?.kind === 'stop-first') return options.ownEndMs + 3 * options.readyTimeoutMs;
@@ -46,12 +46,6 @@ function planStartWait({ options, longestStartMs, desired }: ClusterContext): nu
 /** Sends the settings again. Balancers apply them from the next request. */
 export function welcomeBalancers(cluster: ClusterContext): void {
   for (const balancer of cluster.control.of('balancer')) balancer.send(welcomeOf(cluster, 'balancer'));
-}
-
-/** Sends the settings again, and makes the balancers forget which requests have crashed the former code. */
-export function announceNewCode(cluster: ClusterContext): void {
-  cluster.codeChanges += 1;
-  welcomeBalancers(cluster);
 }
 
 /** Passes the settings of a worker's server on to the balancers, and says once what becomes of each. Null: the worker has ended. */
@@ -72,7 +66,7 @@ export function applyServerSettings(cluster: ClusterContext, worker: string, ser
 /** How balancers assign new users to versions. The version that a rollout leaves gets none. */
 function planVersions({ options, desired, sessionLog }: ClusterContext): VersionPlan {
   const { versions, rollout } = desired.now;
-  const kept = keptOf(versions).map(({ name, arm: versionSlot }) => ({ name, versionSlot }));
+  const kept = keptOf(versions).map(({ name, versionSlot }) => ({ name, versionSlot }));
   // Page loads leave a kept version for the main one, also while that is being replaced.
   const isLeft = (name: string): boolean => name === rollout?.from && (kept.length === 0 || name !== desired.main.name);
   const open = versions.filter((version) => version.kept === undefined && !isLeft(version.name));
@@ -86,7 +80,7 @@ function planVersions({ options, desired, sessionLog }: ClusterContext): Version
     header: options.versionHeader,
     cookie: options.versionCookie,
     shares: Object.fromEntries(open.map(({ name, share }) => [name, share])),
-    versionSlots: Object.fromEntries(open.map(({ name, arm: versionSlot }) => [name, versionSlot])),
+    versionSlots: Object.fromEntries(open.map(({ name, versionSlot }) => [name, versionSlot])),
     ...(kept.length > 0 && { kept }),
     ...(builds.length > 0 && { builds: Object.fromEntries(builds) }),
   };

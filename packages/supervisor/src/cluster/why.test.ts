@@ -17,7 +17,7 @@ const viewOf = (ring: readonly number[]): View => ({
   keyId: keys.keyId,
   hashVersion: 1,
 });
-const v1 = { name: 'v1', arm: 0, nodes };
+const v1 = { name: 'v1', versionSlot: 0, nodes };
 const query = (id: unknown, view: View | null, versions = [v1]) =>
   queryWhy({ keys, view, cookieName: 'JSESSIONID', nodes, versions }, { id });
 const ask = (...args: Parameters<typeof query>) => query(...args) ?? expect.fail('the id was not found');
@@ -49,8 +49,8 @@ test('names the node that serves while the best ranked one is out of the ring', 
 
 test('ranks the nodes of other versions last, and names the reason', () => {
   const versions = [
-    { name: 'v1', arm: 0, nodes: nodes.slice(0, 2) },
-    { name: 'v2', arm: 5, nodes: nodes.slice(2) },
+    { name: 'v1', versionSlot: 0, nodes: nodes.slice(0, 2) },
+    { name: 'v2', versionSlot: 5, nodes: nodes.slice(2) },
   ];
   const withRules = (homing: Partial<typeof defaultPlacementRules>): View => {
     const view = viewOf([1, 2, 3]);

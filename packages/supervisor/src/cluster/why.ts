@@ -20,8 +20,8 @@ import {
   type ViewNumber,
   versionSlotOf,
 } from '@limpet/core';
+import type { AppVersion } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
-import type { AppVersion } from '../settings/desired-state.ts';
 import type { Keys } from '../settings/keys.ts';
 
 /** A node's rank for one session. */
@@ -67,7 +67,7 @@ export interface WhyParts {
   readonly cookieName: string;
   /** Every node there should be, in the ring or not. */
   readonly nodes: readonly NodeId[];
-  readonly versions: readonly Pick<AppVersion, 'name' | 'arm' | 'nodes'>[];
+  readonly versions: readonly Pick<AppVersion, 'name' | 'versionSlot' | 'nodes'>[];
 }
 
 /** `why` for a cookie without a session of Limpet, by which the balancers keep its user at one node or upstream. */
@@ -127,7 +127,7 @@ export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'
 function withAll(view: View, { nodes, versions }: WhyParts): View {
   const ring = [...new Set([...view.ring, ...nodes])];
   const versionSlotOfNode = (node: NodeId): number =>
-    versions.find((version) => version.nodes.includes(node))?.arm ?? 0;
+    versions.find((version) => version.nodes.includes(node))?.versionSlot ?? 0;
   const absent = ring.filter((node) => view.members[node] === undefined);
   const members = Object.fromEntries(absent.map((id) => [id, { id, incarnation: 0, arm: versionSlotOfNode(id) }]));
   return { ...view, ring, copies: ring.length, members: { ...view.members, ...members } };
@@ -135,7 +135,7 @@ function withAll(view: View, { nodes, versions }: WhyParts): View {
 
 function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions']): PlacementReason | null {
   const nameOf = (wanted: number): string =>
-    versions.find((version) => version.arm === wanted)?.name ?? 'a version that is gone';
+    versions.find((version) => version.versionSlot === wanted)?.name ?? 'a version that is gone';
   const exception = homing?.exceptions.find(({ family }) => family === familyOf(id));
   if (exception !== undefined) {
     return { kind: 'put', place: exception.node ?? nameOf(exception.arm), since: exception.since };

@@ -1,6 +1,6 @@
 import type { NodeCounters } from '@limpet/core';
 import { expect, test } from 'vitest';
-import type { NodeSlot } from '../processes/slot.ts';
+import type { NodeSlot } from '../rules/operations/nodes.ts';
 import { noTraffic } from './traffic.ts';
 import { VersionTotals } from './version-totals.ts';
 

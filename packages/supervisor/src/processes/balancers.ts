@@ -1,7 +1,7 @@
 import { LimpetError } from '@limpet/core';
 import { LimitRefusals } from '../metrics/findings.ts';
+import { RestartPolicy } from '../rules/operations/back-off.ts';
 import type { OutputFile } from '../run-directory/output.ts';
-import { RestartPolicy } from './back-off.ts';
 import { BalancerWatch } from './balancer-watch.ts';
 import { portError } from './bind-port.ts';
 import { formatExit } from './death-watch.ts';
@@ -15,6 +15,7 @@ export interface BalancerSlot {
   readonly name: string;
   readonly output: OutputFile;
   readonly restarts: RestartPolicy;
+  startTimer?: NodeJS.Timeout;
   incarnation: number;
   readyAt: number | null;
   /** The failure that it has reported. */
@@ -87,13 +88,13 @@ export class Balancers {
 
   stopStarting(): void {
     this.#isStopping = true;
-    for (const { restarts } of this.slots) restarts.cancel();
+    for (const { startTimer } of this.slots) clearTimeout(startTimer);
   }
 
   async #start(slot: BalancerSlot): Promise<void> {
     if (this.#isStopping) return;
     slot.incarnation = this.#environment.table.nextIncarnation(slot.name);
-    slot.restarts.countStart();
+    slot.restarts.countStart(performance.now());
     const { name, incarnation, output } = slot;
     const started = await this.#port.start(balancerLaunch(this.#environment, 'balancer', name, incarnation, output.fd));
     if (typeof started === 'string') this.#restart(slot, started);
@@ -126,7 +127,7 @@ export class Balancers {
       return;
     }
     restarts.failures += 1;
-    const decision = restarts.decide(slot.readyAt);
+    const decision = restarts.decide(slot.readyAt, performance.now());
     slot.readyAt = null;
     // Retrying is pointless if the port is in use.
     if (!restarts.everReady && slot.failure?.code === 'EADDRINUSE') {
@@ -134,6 +135,6 @@ export class Balancers {
     } else if (decision.kind === 'giveUp') {
       this.#onGivenUp(new LimpetError('LIMPET_BALANCER_FAILED', { name, reason, log: this.#environment.logOf(name) }));
     } else if (decision.delayMs === 0) void this.#start(slot);
-    else restarts.schedule(decision.delayMs, () => void this.#start(slot));
+    else slot.startTimer = setTimeout(() => void this.#start(slot), decision.delayMs);
   }
 }

@@ -15,7 +15,7 @@ import type { ControlPeer } from '../base/control-server.ts';
 import { isStopped } from '../base/proc.ts';
 import { type Activity, findActivity } from './blocked-worker.ts';
 import type { ProcessEnvironment } from './environment.ts';
-import type { WorkerProcess } from './slot.ts';
+import type { WorkerProcess } from './worker-process.ts';
 import type { Workers } from './workers.ts';
 
 /** How often the process of a silent member is inspected, in milliseconds. */

@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { headBytesCeiling, type NodeId, nodeIndexOf, release } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
+import type { AppVersion } from '../base/desired-state.ts';
+import type { WorkerState } from '../rules/operations/nodes.ts';
 import { runVariableName } from '../run-directory/find-orphans.ts';
-import type { AppVersion } from '../settings/desired-state.ts';
 import { ownFile, programOf, type WorkerProgram } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import type { LaunchSpec } from './running-child.ts';
-import type { NodeSlot } from './slot.ts';
 
 /** Request heads up to this size reach the app: the balancer has its own bound, and adds some lines. */
 const headBytesMax = headBytesCeiling + 65_536;
@@ -47,7 +47,8 @@ function preloadFlag(preload: URL, file: string, flags: string): string {
 /** How a worker is started: the user's app as it is, with the preload in front of it. Throws if its files are missing. */
 export function workerLaunch(
   environment: ProcessEnvironment,
-  slot: NodeSlot,
+  { slot, incarnation }: WorkerState,
+  logFd: number,
   version: AppVersion,
   publicPort: number,
 ): LaunchSpec {
@@ -62,11 +63,11 @@ export function workerLaunch(
     `--max-http-header-size=${headBytesMax}`,
     preloadFlag(preload, file, `${nodeArgs.join(' ')} ${env.NODE_OPTIONS ?? process.env.NODE_OPTIONS ?? ''}`),
   ];
-  const who = { role: 'worker', name: slot.id, incarnation: slot.incarnation };
+  const who = { role: 'worker', name: slot.id, incarnation };
   return {
     name: slot.id,
     role: 'worker',
-    incarnation: slot.incarnation,
+    incarnation,
     argv: [...before, ...nodeArgs, ...after, file, ...args],
     cwd,
     env: {
@@ -79,7 +80,7 @@ export function workerLaunch(
         ...(environment.options.watch && { loadedFiles: join(environment.run.loadedFiles, slot.id) }),
       }),
     },
-    logFd: slot.output.fd,
+    logFd,
   };
 }
 

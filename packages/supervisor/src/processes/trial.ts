@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { attempt, type NodeId } from '@limpet/core';
+import type { AppVersion } from '../base/desired-state.ts';
 import { kindOfError, ownReason, type Reason } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
-import type { AppVersion } from '../settings/desired-state.ts';
+import type { TrialResult } from '../rules/operations/events.ts';
 import { ownFile, programOf } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { appVariables } from './launch-specs.ts';
@@ -17,9 +18,6 @@ import { StartOutput } from './start-output.ts';
 const attemptsMax = 3;
 /** The end of a trial's output that is kept. */
 const outputCharactersMax = 64 * 1024;
-
-/** `reached` completes "the app has run until it …". */
-export type TrialResult = { readonly reached: string } | { readonly failure: Reason };
 
 interface TrialAttempt {
   /** Empty if the app has ended by itself, or was too slow. */

@@ -44,10 +44,15 @@ export class ProcessTable {
 
   /** The next incarnation of this name, written before anything is started under it. */
   nextIncarnation(name: string): number {
-    const incarnation = (this.#starts.get(name) ?? 0) + 1;
+    const incarnation = this.lastIncarnationOf(name) + 1;
     this.#starts.set(name, incarnation);
     this.#write();
     return incarnation;
+  }
+
+  /** 0 if no process has had this name. */
+  lastIncarnationOf(name: string): number {
+    return this.#starts.get(name) ?? 0;
   }
 
   /** A deploy or a scale-up reuses the names of removed nodes, and a new node must not inherit their restarts. */

@@ -19,8 +19,11 @@ import { type Keys, unwrapKeys, wrapKeys } from './keys.ts';
 /** The running cluster's options, by name. Secrets and environment variables are stored only as digests. */
 export type RecordedOptions = { readonly [option: string]: unknown };
 
-/** What is recorded besides the options of the tables, and when it takes effect. */
-const takesOfOthers: Readonly<Record<string, TakesEffect>> = {
+/** How a running cluster comes to have other options: the supervisor reads them again, or a new one takes the cluster over. */
+export type OptionsOccasion = 'reload' | 'takeover';
+
+/** What is recorded besides the options of the tables, and when a change of it takes effect. */
+const otherEntries: Readonly<Record<string, TakesEffect>> = {
   app: 'restart',
   arguments: 'restart',
   environment: 'restart',
@@ -30,17 +33,16 @@ const takesOfOthers: Readonly<Record<string, TakesEffect>> = {
   stickiness: 'now',
 };
 
-/** A cluster without an app ignores these options. */
-const appOptions: readonly string[] = ['nodeArgs', 'waitReady', 'startTogether', 'killTimeout', 'inspectPort'];
-
-/** The options that the supervisor reads only at its start. A reload cannot change them. */
-export const readOnce = optionNames.filter((name) => options[name].takes === 'takeover');
-
-/** When the option takes effect after a takeover; null for what is only recorded. */
-function takesOf(name: string): TakesEffect | null {
-  const takes = takesOfOthers[name] ?? (Object.hasOwn(options, name) ? options[name as OptionName].takes : null);
-  return takes === 'takeover' ? 'now' : takes;
+/** When a change of the entry takes effect; null if it is only recorded. All that this file does with a change follows from this. */
+function takesOf(name: string, occasion: OptionsOccasion): TakesEffect | null {
+  const takes = otherEntries[name] ?? (Object.hasOwn(options, name) ? options[name as OptionName].takes : null);
+  // A supervisor reads such an option once. So a new one has the new value at once, and a running one never gets it.
+  if (takes === 'takeover') return occasion === 'takeover' ? 'now' : 'stop';
+  return takes;
 }
+
+/** A cluster without an app ignores these options, so it does not record them. */
+const appOptions: readonly string[] = ['nodeArgs', 'waitReady', 'startTogether', 'killTimeout', 'inspectPort'];
 
 const digest = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
@@ -120,18 +122,22 @@ export function compareOptions(path: string, dir: string, given: Config, keys: K
   // The URL of a repository is not written down with its secrets, so the running one is known only when it is given again.
   if (typeof before.store === 'string' && before.store.includes('://') && before.store !== now.store)
     throw new LimpetError('LIMPET_OTHER_STORE', { dir, running: before.store, given: String(given.store) });
-  const instant = Object.entries(now).filter(([option]) => takesOf(option) === 'now');
+  const instant = Object.entries(now).filter(([option]) => takesOf(option, 'takeover') === 'now');
   return {
-    options: keepAgreed(given, before),
+    options: keepRunningValues(given, before, 'takeover'),
     keys: unwrapKeys(runningKeys(keys, before.secrets, dir), before.wrappedKeys),
-    differences: compareRecorded(before, now),
+    differences: compareRecorded(before, now, 'takeover'),
     recorded: { ...before, ...Object.fromEntries(instant) },
   };
 }
 
-export const compareRecorded = (before: RecordedOptions, now: RecordedOptions): readonly OptionDifference[] =>
+export const compareRecorded = (
+  before: RecordedOptions,
+  now: RecordedOptions,
+  occasion: OptionsOccasion,
+): readonly OptionDifference[] =>
   Object.keys(now).flatMap((option): readonly OptionDifference[] => {
-    const [was, is, takes] = [before[option], now[option], takesOf(option)];
+    const [was, is, takes] = [before[option], now[option], takesOf(option, occasion)];
     if (was === undefined || takes === null || JSON.stringify(was) === JSON.stringify(is)) return [];
     return [{ option, ...words(option, was, is), takes }];
   });
@@ -169,29 +175,28 @@ function wordsOf(value: unknown): string {
   return Array.isArray(value) ? value.join(' ') : String(value);
 }
 
-/** `given` with the running values of the options that all processes must share. */
-export function keepAgreed(given: Config, running: RecordedOptions): Config {
+/** `given`, but with the running values of the options whose change has to wait for a stop or for `limpet scale`. */
+export function keepRunningValues(given: Config, running: RecordedOptions, occasion: OptionsOccasion): Config {
   const values = valuesByOption(given);
-  const agreed = optionNames.filter((name) => {
-    const { takes, byDefault } = options[name];
-    if ((takes !== 'stop' && takes !== 'scale') || name === 'store') return false;
+  const waits = (name: OptionName): boolean => ['stop', 'scale'].includes(takesOf(name, occasion) ?? '');
+  // A takeover reads the record from a file, which may be damaged, or written by a release without this option.
+  const isUsable = (name: OptionName): boolean => {
     const value = running[name];
-    // The file may be damaged, or written by a release without this option.
-    if (byDefault === null) return value === null || typeof value === 'string' || typeof value === 'number';
+    if (occasion === 'reload') return value !== undefined;
+    if (options[name].byDefault === null)
+      return value === null || typeof value === 'string' || typeof value === 'number';
     return typeof value === typeof values[name];
-  });
+  };
+  // The store and the certificates are recorded in another form than `Config` has.
+  const kept = optionNames.filter((name) => name !== 'store' && waits(name) && isUsable(name));
   const { store, tls } = running;
   return {
     ...given,
-    ...valuesAsFields(running, agreed),
+    ...Object.fromEntries(kept.map((name) => [fieldOf(name, options[name]), running[name]])),
     ...(Array.isArray(tls) && { tls: pairsOf(tls) }),
     ...((store === 'buddy' || store === 'memory' || store === 'sealed') && { store }),
   };
 }
-
-/** The recorded values of these options, under their names in `Config`. */
-export const valuesAsFields = (recorded: RecordedOptions, names: readonly OptionName[]): Partial<Config> =>
-  Object.fromEntries(names.map((name) => [fieldOf(name, options[name]), recorded[name]]));
 
 /** The recorded list alternates certificate and key. */
 function pairsOf(paths: readonly unknown[]): Config['tls'] {

@@ -3,8 +3,8 @@ import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type AppOptions, type Config, type ReleaseLink, readEnvFile } from '@limpet/config';
+import { type AppProgram, type AppVersion, type DesiredState, initialDesiredState } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
-import { type AppProgram, type AppVersion, type DesiredState, initialDesiredState } from './desired-state.ts';
 
 /*
  * Release folders behind a link such as `current`. A version records the folder that the link pointed to at its start, deploy or restart,

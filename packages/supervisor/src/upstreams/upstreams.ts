@@ -132,10 +132,13 @@ export class Upstreams {
     const balancers = this.#parts.control.of('balancer');
     const states = this.#states();
     this.#reported = JSON.stringify(states);
-    const shares = this.#all.map(({ requestsMax }) => requestsMax && splitRequestLimit(requestsMax, balancers.length));
+    const limits = this.#all.map(({ requestsMax }) =>
+      requestsMax ? splitRequestLimit(requestsMax, balancers.length) : [],
+    );
     for (const [index, balancer] of balancers.entries()) {
-      const placesAt = (at: number): number | null => (shares[at] ? (shares[at][index] ?? null) : null);
-      balancer.send({ kind: 'upstreams', states: states.map((state, at) => ({ ...state, places: placesAt(at) })) });
+      // Balancers of all releases read their part of an upstream's request limit from the field `places`.
+      const own = states.map((state, at) => ({ ...state, places: limits[at]?.[index] ?? null }));
+      balancer.send({ kind: 'upstreams', states: own });
     }
   }
 
@@ -200,18 +203,18 @@ export class Upstreams {
    * other upstream would serve.
    */
   recall(name: string): readonly string[] {
-    const place = this.placeOf(name);
-    const own = this.#all.filter(({ pool, version }) => `${pool}/${version}` === place);
+    const fullName = this.fullNameOf(name);
+    const own = this.#all.filter(({ pool, version }) => `${pool}/${version}` === fullName);
     const [first] = own;
-    if (first === undefined) throw badCommand(`${place} is an upstream: limpet drain takes it out`);
-    if (first.version === mainVersion) throw badCommand(`${place} gets all users that no other version gets`);
+    if (first === undefined) throw badCommand(`${fullName} is an upstream: limpet drain takes it out`);
+    if (first.version === mainVersion) throw badCommand(`${fullName} gets all users that no other version gets`);
     const names = own.map((one) => one.name);
     this.#checkOthers(first, names);
     for (const upstream of own) {
       this.#drains.begin(upstream, 0, upstream.totals.users.count(performance.now()));
       this.#want(upstream);
     }
-    const message = `${place} is recalled: its users go to others, no requests go to ${names.join(' ')}`;
+    const message = `${fullName} is recalled: its users go to others, no requests go to ${names.join(' ')}`;
     this.#parts.emit({ kind: 'operation', node: null, change: 'version', message });
     this.#sendChanges();
     return names;
@@ -221,15 +224,15 @@ export class Upstreams {
    * The full name, `shop/v2`, of the upstream or the version of a pool with this short or full name. Throws LIMPET_BAD_COMMAND when there
    * is none, or several pools have one.
    */
-  placeOf(name: string): string {
+  fullNameOf(name: string): string {
     const all = this.#watches.flatMap(({ plan }) =>
       plan.upstreams.flatMap((one) => [`${plan.name}/${one.name}`, `${plan.name}/${one.version ?? mainVersion}`]),
     );
-    const places = [...new Set(all)];
-    const [place, ...others] = places.filter((one) => one === name || one.endsWith(`/${name}`));
-    if (place === undefined) throw badCommand(`there is no "${name}"; in pools there is ${places.join(', ')}`);
-    if (others.length === 0) return place;
-    throw badCommand(`several pools have a "${name}": say which, of ${[place, ...others].join(', ')}`);
+    const known = [...new Set(all)];
+    const [fullName, ...others] = known.filter((one) => one === name || one.endsWith(`/${name}`));
+    if (fullName === undefined) throw badCommand(`there is no "${name}"; in pools there is ${known.join(', ')}`);
+    if (others.length === 0) return fullName;
+    throw badCommand(`several pools have a "${name}": say which, of ${[fullName, ...others].join(', ')}`);
   }
 
   /** Throws unless another upstream can take new clients. */

@@ -4,7 +4,7 @@ import { type AppVersion, numberInstances } from './desired-state.ts';
 
 const version = (name: string, ...environment: readonly number[]): AppVersion => ({
   name,
-  arm: 0,
+  versionSlot: 0,
   program: null,
   share: 0,
   errorsMax: null,

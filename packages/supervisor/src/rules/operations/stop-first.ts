@@ -1,6 +1,6 @@
 import { unreachable } from '@limpet/core';
-import { ownReason, type Reason } from '../base/events.ts';
-import type { StopFirstRollout } from './desired-state.ts';
+import type { StopFirstRollout } from '../../base/desired-state.ts';
+import { ownReason, type Reason } from '../../base/events.ts';
 
 /*
  * The rules by which the only node gets another version. Does no I/O.

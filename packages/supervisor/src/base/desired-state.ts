@@ -1,14 +1,13 @@
 import type { ReleaseLink } from '@limpet/config';
-import { isVersionName, type NodeId, nodeIdAt, parseNodeId, type Weights } from '@limpet/core';
-import { badCommand } from '../base/events.ts';
-import { readJson, saveJson } from '../base/files.ts';
+import { type NodeId, nodeIdAt, type Weights } from '@limpet/core';
+import { badCommand } from './events.ts';
 
 /** One version of the app, and the nodes that run it. */
 export interface AppVersion {
   /** For example `v2`. Its processes get it in `LIMPET_APP_VERSION`. */
   readonly name: string;
-  /** Its version slot: its number in session ids, 0 to 15. `arm` is the stored name. */
-  readonly arm: number;
+  /** Its number in session ids, 0 to 15. */
+  readonly versionSlot: number;
   /** Null: the app from the configuration. */
   readonly program: AppProgram | null;
   readonly nodes: readonly NodeId[];
@@ -26,7 +25,7 @@ export interface KeptState {
   /** Milliseconds since the epoch. */
   readonly untilMs: number;
   /** The version slots of earlier versions, whose sessions it served as the main version and still does. */
-  readonly arms: readonly number[];
+  readonly versionSlots: readonly number[];
 }
 
 export interface AppProgram {
@@ -47,69 +46,6 @@ export interface AppProgram {
 
 /** A session id can encode this many versions. */
 export const versionsMax = 16;
-
-/** Validates parsed JSON; null if it is invalid. */
-export function readVersion(value: unknown): AppVersion | null {
-  const {
-    name,
-    arm: versionSlot,
-    program,
-    nodes,
-    share,
-    errorsMax,
-    folder,
-    kept,
-  } = Object(value) as {
-    readonly [key in keyof AppVersion]?: unknown;
-  };
-  if (typeof name !== 'string' || !isVersionName(name) || !Array.isArray(nodes) || typeof share !== 'number')
-    return null;
-  if (!Number.isInteger(versionSlot) || Number(versionSlot) < 0 || Number(versionSlot) >= versionsMax) return null;
-  const ids = nodes.flatMap((node) => (typeof node === 'string' ? (parseNodeId(node) ?? []) : []));
-  const bound = typeof errorsMax === 'number' ? errorsMax : null;
-  return {
-    name,
-    arm: Number(versionSlot),
-    program: readProgram(program),
-    nodes: ids,
-    share,
-    errorsMax: bound,
-    ...(typeof folder === 'string' && { folder }),
-    ...readKept(kept),
-  };
-}
-
-function readKept(value: unknown): Pick<AppVersion, 'kept'> {
-  const { untilMs, arms: versionSlots } = Object(value) as { readonly [key in keyof KeptState]?: unknown };
-  return typeof untilMs === 'number' && Array.isArray(versionSlots)
-    ? { kept: { untilMs, arms: versionSlots.map(Number) } }
-    : {};
-}
-
-/** Validates parsed JSON; null if it is invalid. */
-export function readProgram(value: unknown): AppProgram | null {
-  const {
-    file,
-    nodeArgs = [],
-    args,
-    env,
-    cwd,
-    envFiles,
-    release,
-  } = Object(value) as { readonly [key in keyof AppProgram]?: unknown };
-  if (typeof file !== 'string' || !Array.isArray(nodeArgs)) return null;
-  const { link, folder } = Object(release) as { readonly [key in keyof ReleaseLink]?: unknown };
-  const variables = Object.entries(Object(env)).map(([name, text]) => [name, String(text)]);
-  return {
-    file,
-    nodeArgs: nodeArgs.map(String),
-    ...(Array.isArray(args) && args.length > 0 && { args: args.map(String) }),
-    ...(variables.length > 0 && { env: Object.fromEntries(variables) }),
-    ...(typeof cwd === 'string' && { cwd }),
-    ...(Array.isArray(envFiles) && envFiles.length > 0 && { envFiles: envFiles.map(String) }),
-    ...(typeof link === 'string' && typeof folder === 'string' && { release: { link, folder } }),
-  };
-}
 
 /** The first `count` unused node names. */
 export function freeNodes(taken: readonly NodeId[], count: number): readonly NodeId[] {
@@ -134,7 +70,7 @@ export interface DesiredState {
   /** The queue of a rolling restart. An entry stays until a new incarnation of its node is in the ring. */
   readonly restarts: readonly RestartRequest[];
   /** The last version slot assigned. Version slots rotate, so that session ids of a removed version are not mistaken for those of a new one. */
-  readonly lastArm: number;
+  readonly lastVersionSlot: number;
   /** A deploy or a rollback has chosen the main version, rather than the start. */
   readonly isDeployed?: true;
   /** The release folder of the version that was rolled back last. The link may still name it. */
@@ -169,7 +105,7 @@ export interface ChangeoverRollout extends RolloutCourse {
   readonly watchMs: number | null;
 }
 
-const stopFirstStages = ['trial', 'stop', 'start', 'watch'] as const;
+export const stopFirstStages = ['trial', 'stop', 'start', 'watch'] as const;
 
 /**
  * For a single node: ends the worker of `from`, and only then gives `to` a node, which makes `part` 1. `overMs` is the time for which `to`
@@ -195,83 +131,16 @@ interface RolloutCourse {
 
 /** One version on `nodes` nodes. `before`: of the last cluster here, whose sessions may come back. */
 export function initialDesiredState(nodes: number, before: DesiredState | null): DesiredState {
-  const versionSlot = before?.versions[0].arm ?? 0;
-  const main = { name: 'v1', arm: versionSlot, program: null, nodes: freeNodes([], nodes), share: 0, errorsMax: null };
+  const versionSlot = before?.versions[0].versionSlot ?? 0;
+  const main = { name: 'v1', versionSlot, program: null, nodes: freeNodes([], nodes), share: 0, errorsMax: null };
   return {
     versions: [main],
     rollout: null,
     weights: {},
     drained: [],
     restarts: [],
-    lastArm: before?.lastArm ?? versionSlot,
+    lastVersionSlot: before?.lastVersionSlot ?? versionSlot,
   };
-}
-
-/** The file's content, null when there is none that can be read. */
-export function readDesiredState(path: string): DesiredState | null {
-  const content = readJson(path);
-  if (typeof content !== 'object' || content === null) return null;
-  const { versions, rollout, weights, drained, restarts, lastArm, isDeployed, withdrawn } = content as {
-    readonly [key in keyof DesiredState]?: unknown;
-  };
-  if (!Array.isArray(versions) || !Array.isArray(drained) || !Array.isArray(restarts)) return null;
-  const [main, ...others] = versions.flatMap((version) => readVersion(version) ?? []);
-  if (main === undefined) return null;
-  const known = [main, ...others] as const;
-  return {
-    versions: known,
-    rollout: rolloutOf(rollout, known),
-    weights: weightsOf(weights),
-    drained: drained.flatMap(nodeOf),
-    restarts: restarts.flatMap(restartOf),
-    lastArm: Number.isInteger(lastArm) ? Number(lastArm) : main.arm,
-    ...(isDeployed === true && { isDeployed }),
-    ...(typeof withdrawn === 'string' && { withdrawn }),
-  };
-}
-
-function nodeOf(name: unknown): readonly NodeId[] {
-  const node = typeof name === 'string' ? parseNodeId(name) : null;
-  return node === null ? [] : [node];
-}
-
-function restartOf(value: unknown): readonly RestartRequest[] {
-  const { node: name, incarnation, folder } = Object(value) as { readonly [key in keyof RestartRequest]?: unknown };
-  const pinned = typeof folder === 'string' && { folder };
-  return nodeOf(name).flatMap((node) => (typeof incarnation === 'number' ? [{ node, incarnation, ...pinned }] : []));
-}
-
-function weightsOf(value: unknown): Weights {
-  const isWeight = ([node, weight]: readonly [string, unknown]) => parseNodeId(node) !== null && Number(weight) > 0;
-  return Object.fromEntries(
-    Object.entries(Object(value))
-      .filter(isWeight)
-      .map(([node, weight]) => [node, Number(weight)]),
-  );
-}
-
-/** The file has no `kind`: there, `keepMs` marks a switch, `watchMs` a changeover, and `stage` a stop-first. */
-function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | null {
-  const {
-    from,
-    to,
-    overMs,
-    sinceMs,
-    part,
-    keepMs,
-    watchMs,
-    stage: named,
-    isRollback,
-  } = Object(value) as {
-    readonly [key in keyof SwitchRollout | keyof ChangeoverRollout | keyof StopFirstRollout]?: unknown;
-  };
-  const isVersion = (name: unknown): name is string => versions.some((version) => version.name === name);
-  if (!isVersion(from) || !isVersion(to) || typeof overMs !== 'number' || typeof part !== 'number') return null;
-  const course = { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
-  const stage = stopFirstStages.find((one) => one === named);
-  if (stage !== undefined) return { kind: 'stop-first', ...course, stage, isRollback: isRollback === true };
-  if (typeof watchMs === 'number' || watchMs === null) return { kind: 'changeover', ...course, watchMs };
-  return typeof keepMs === 'number' ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course };
 }
 
 export const nodesOf = ({ versions }: Pick<DesiredState, 'versions'>): readonly NodeId[] =>
@@ -283,26 +152,20 @@ export const versionAt = (
   node: NodeId,
   versionSlot?: number,
 ): AppVersion =>
-  versions.find(({ nodes }) => nodes.includes(node)) ?? versions.find((one) => one.arm === versionSlot) ?? versions[0];
+  versions.find(({ nodes }) => nodes.includes(node)) ??
+  versions.find((one) => one.versionSlot === versionSlot) ??
+  versions[0];
 
-/** The desired state, written to disk at every change. */
-export class DesiredStateFile {
-  readonly #path: string;
-  readonly #warn: (why: string) => void;
+/** The desired state with its lookups. Only the rules of operations change it. */
+export class Desired {
   now: DesiredState;
 
-  constructor(path: string, desiredState: DesiredState, warn: (why: string) => void) {
-    this.#path = path;
-    this.#warn = warn;
-    this.now = desiredState;
-    this.change({});
+  constructor(now: DesiredState) {
+    this.now = now;
   }
 
   change(some: Partial<DesiredState>): void {
     this.now = { ...this.now, ...some };
-    const failure = 'the desired state of the nodes cannot be saved, so a later supervisor will not restore it';
-    const rollout = this.now.rollout && { ...this.now.rollout, kind: undefined };
-    saveJson(this.#path, { ...this.now, rollout }, failure, this.#warn);
   }
 
   get main(): AppVersion {
@@ -311,7 +174,12 @@ export class DesiredStateFile {
 
   /** Whether a process should run for the node. */
   wants(node: NodeId): boolean {
-    return !this.now.drained.includes(node) && nodesOf(this.now).includes(node);
+    return !this.now.drained.includes(node) && this.now.versions.some(({ nodes }) => nodes.includes(node));
+  }
+
+  /** The restarts that are due. A node that another command is taking away is left out, and has its turn again if that is cancelled. */
+  get dueRestarts(): DesiredState['restarts'] {
+    return this.now.restarts.filter(({ node }) => this.wants(node));
   }
 
   /** Throws LIMPET_BAD_COMMAND if there is none. */

@@ -1,6 +1,6 @@
 import { fullStepMsMin, nodeIdAt, shiftBuckets, stepMsMax } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from './desired-state.ts';
+import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from '../../base/desired-state.ts';
 import { decideChangeover, decideRollout, type MoveFacts, nextVersionSlot, placementRulesOf } from './rollout.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
@@ -25,7 +25,7 @@ const fine: MoveFacts = {
 };
 const version = (name: string, versionSlot: number): AppVersion => ({
   name,
-  arm: versionSlot,
+  versionSlot,
   program: null,
   nodes: freeNodes([], 1),
   share: 0,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ownReason } from '../base/events.ts';
-import type { StopFirstRollout } from './desired-state.ts';
+import type { StopFirstRollout } from '../../base/desired-state.ts';
+import { ownReason } from '../../base/events.ts';
 import { type StopFirstEvent, type StopFirstFacts, stepStopFirst } from './stop-first.ts';
 
 type Stage = StopFirstRollout['stage'];

@@ -11,7 +11,7 @@ export const startsWithinMs = 30_000;
 export interface RestartHistory {
   /** It, or an earlier incarnation, has been ready. */
   readonly everReady: boolean;
-  /** Starts up to now. */
+  /** Starts up to nowMs. */
   readonly starts: number;
   readonly sinceFirstStartMs: number;
   /** Consecutive processes that ended within `stableUptimeMs` of being ready, this one included. */
@@ -36,7 +36,7 @@ export const hasTriedEnough = (starts: number, sinceFirstStartMs: number): boole
 
 const delayAt = (index: number): number => delaysMs[Math.min(Math.max(index, 0), delaysMs.length - 1)] ?? 5_000;
 
-/** The starts of one node or balancer, and the timer of its next one. */
+/** The starts of one node or balancer. */
 export class RestartPolicy {
   /** A process of this name has been ready. */
   everReady = false;
@@ -46,33 +46,22 @@ export class RestartPolicy {
   /** When the time limit for failed starts began to count. */
   firstStartAt: number | null = null;
   #shortLives = 0;
-  #timer: NodeJS.Timeout | undefined;
 
-  countStart(): void {
+  countStart(nowMs: number): void {
     this.starts += 1;
-    this.firstStartAt ??= performance.now();
+    this.firstStartAt ??= nowMs;
   }
 
   /** Call once for each process that has ended. `readyAt`: when it was ready, or null. */
-  decide(readyAt: number | null): RestartDecision {
-    const now = performance.now();
-    this.#shortLives = readyAt !== null && now - readyAt >= stableUptimeMs ? 0 : this.#shortLives + 1;
+  decide(readyAt: number | null, nowMs: number): RestartDecision {
+    this.#shortLives = readyAt !== null && nowMs - readyAt >= stableUptimeMs ? 0 : this.#shortLives + 1;
     const { everReady, starts } = this;
-    const sinceFirstStartMs = now - (this.firstStartAt ?? now);
+    const sinceFirstStartMs = nowMs - (this.firstStartAt ?? nowMs);
     return decideRestart({ everReady, starts, sinceFirstStartMs, shortLives: this.#shortLives });
-  }
-
-  schedule(delayMs: number, start: () => void): void {
-    this.#timer = setTimeout(start, delayMs);
-  }
-
-  cancel(): void {
-    clearTimeout(this.#timer);
   }
 
   /** Forgets the failures. */
   reset(): void {
-    this.cancel();
     this.starts = 0;
     this.#shortLives = 0;
     this.firstStartAt = null;

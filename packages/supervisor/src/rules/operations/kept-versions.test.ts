@@ -1,11 +1,11 @@
 import { nodeIdAt, type PlacementOverride, type SessionFamily } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import type { AppVersion } from './desired-state.ts';
+import type { AppVersion } from '../../base/desired-state.ts';
 import { decideKept, type KeptFacts, keepMain, releaseVersionSlot, settlePins, successorsOf } from './kept-versions.ts';
 
 const version = (versionSlot: number, nodes = [nodeIdAt(versionSlot)]): AppVersion => ({
   name: `v${versionSlot}`,
-  arm: versionSlot,
+  versionSlot,
   program: null,
   nodes,
   share: 0,

@@ -1,17 +1,17 @@
 import { nodeIdAt } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { decideRuns, type WorkerProcess } from './slot.ts';
+import { decideRuns, type WorkerState } from './nodes.ts';
 
 /** `-` no process, `…` one that has not connected, `w` waits, `a` runs the app, `r` is ready. */
-function workersOf(states: string, versions = ''): readonly WorkerProcess[] {
+function workersOf(states: string, versions = ''): readonly WorkerState[] {
   return [...states].flatMap((state, at) => {
     const worker = {
       isConnected: state !== '…',
       runsApp: 'ar'.includes(state),
       readyAt: state === 'r' ? 1 : null,
-    } as Partial<WorkerProcess>;
+    } as Partial<WorkerState>;
     const slot = { id: nodeIdAt(at + 1), version: { name: versions[at] ?? 'v1' } };
-    return state === '-' ? [] : [{ ...worker, slot } as WorkerProcess];
+    return state === '-' ? [] : [{ ...worker, slot } as WorkerState];
   });
 }
 const running = (states: string, together = false, versions = ''): string =>

@@ -1,5 +1,5 @@
 import type { Config } from '@limpet/config';
-import type { Reason } from '../base/events.ts';
+import type { Reason } from '../../base/events.ts';
 import { hasTriedEnough } from './back-off.ts';
 
 /** The starts of one node that have failed in a row. */
@@ -39,7 +39,7 @@ export interface OverdueStart {
   outcome: 'ready' | 'killed' | null;
 }
 
-type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'>;
+export type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'>;
 
 /** A migration that is cut may leave a lock or half a schema behind, so a first worker gets the whole ready timeout once more. */
 export function planOverdueStart(options: ReadyOptions, isFirst: boolean): OverdueStart {

@@ -1,5 +1,5 @@
 import { type NodeId, overridesMax, type PlacementOverride, type SessionId, versionSlotOf } from '@limpet/core';
-import { type AppVersion, type DesiredState, type SwitchRollout, versionsMax } from './desired-state.ts';
+import { type AppVersion, type DesiredState, type SwitchRollout, versionsMax } from '../../base/desired-state.ts';
 
 /*
  * The rules of `deploy --keep-old`. A kept version goes on being the primary of its sessions. Each page load pins one user to the main
@@ -18,10 +18,10 @@ export const keptOf = (versions: Versions): readonly AppVersion[] =>
 /** For `PlacementRules.successors`. */
 export function successorsOf(versions: Versions): Readonly<Record<number, number>> {
   const successors: Record<number, number> = {};
-  for (const { arm: versionSlot, kept, nodes } of versions) {
+  for (const { versionSlot, kept, nodes } of versions) {
     if (kept === undefined) continue;
-    if (nodes.length === 0) successors[versionSlot] = versions[0].arm;
-    else for (const gone of kept.arms) successors[gone] = versionSlot;
+    if (nodes.length === 0) successors[versionSlot] = versions[0].versionSlot;
+    else for (const gone of kept.versionSlots) successors[gone] = versionSlot;
   }
   return successors;
 }
@@ -30,15 +30,15 @@ export function successorsOf(versions: Versions): Readonly<Record<number, number
 export function keepMain(versions: Versions, to: AppVersion, untilMs: number): Versions {
   const [main, ...others] = versions;
   const taken = new Set([
-    ...versions.map((version) => version.arm),
-    ...keptOf(versions).flatMap(({ kept }) => kept?.arms ?? []),
+    ...versions.map((version) => version.versionSlot),
+    ...keptOf(versions).flatMap(({ kept }) => kept?.versionSlots ?? []),
   ]);
   const versionSlots = Array.from({ length: versionsMax }, (_, versionSlot) => versionSlot).filter(
     (versionSlot) => !taken.has(versionSlot),
   );
   return [
     { ...to, share: 0 },
-    { ...main, kept: { untilMs, arms: versionSlots } },
+    { ...main, kept: { untilMs, versionSlots } },
     ...others.filter(({ name }) => name !== to.name),
   ];
 }
@@ -46,7 +46,10 @@ export function keepMain(versions: Versions, to: AppVersion, untilMs: number): V
 /** A new version gets this version slot, so its sessions must not go to a kept one. */
 export const releaseVersionSlot = (version: AppVersion, versionSlot: number): AppVersion =>
   version.kept
-    ? { ...version, kept: { ...version.kept, arms: version.kept.arms.filter((one) => one !== versionSlot) } }
+    ? {
+        ...version,
+        kept: { ...version.kept, versionSlots: version.kept.versionSlots.filter((one) => one !== versionSlot) },
+      }
     : version;
 
 /**
@@ -58,12 +61,12 @@ export function settlePins(
   versions: Versions,
   endedVersionSlot: number,
 ): readonly PlacementOverride[] {
-  const [{ arm: main }] = versions;
+  const [{ versionSlot: main }] = versions;
   const successors = successorsOf(versions);
-  const kept = keptOf(versions).map((version) => version.arm);
+  const kept = keptOf(versions).map((version) => version.versionSlot);
   const sides = versions
     .slice(1)
-    .flatMap((one) => (one.kept === undefined && one.arm !== endedVersionSlot ? [one.arm] : []));
+    .flatMap((one) => (one.kept === undefined && one.versionSlot !== endedVersionSlot ? [one.versionSlot] : []));
   return pins.flatMap((pin) => {
     if (pin.arm !== endedVersionSlot && (pin.arm !== main || pin.node !== null)) return [pin];
     // A family is the start of its session ids, which has the version slot.

@@ -3,13 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import {
-  type DesiredState,
-  DesiredStateFile,
-  initialDesiredState,
-  readDesiredState,
-  versionAt,
-} from './desired-state.ts';
+import { type DesiredState, initialDesiredState, versionAt } from '../base/desired-state.ts';
+import { readDesiredState, toStoredVersion, writeDesiredState } from './desired-state-file.ts';
 
 let folder = '';
 const path = () => join(folder, 'wishes.json');
@@ -19,44 +14,52 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const program = { file: '/app/new.js', nodeArgs: ['--enable-source-maps'] };
-const v2 = { name: 'v2', arm: 7, program, nodes: [nodeIdAt(3)], share: 5, errorsMax: 1 };
+const v2 = { name: 'v2', versionSlot: 7, program, nodes: [nodeIdAt(3)], share: 5, errorsMax: 1 };
 
 test('gives a later supervisor the state that was stored', () => {
-  const totals = new DesiredStateFile(path(), initialDesiredState(2, null), expect.unreachable);
-  const desired: Partial<DesiredState> = {
-    versions: [initialDesiredState(2, null).versions[0], v2],
+  const desired: DesiredState = {
+    versions: [initialDesiredState(2, null).versions[0], { ...v2, kept: { untilMs: 5, versionSlots: [3] } }],
     rollout: { kind: 'move', from: 'v1', to: 'v2', overMs: 1_000, sinceMs: null, part: 0 },
     weights: { n1: 2.5 },
     drained: [nodeIdAt(2)],
     restarts: [{ node: nodeIdAt(1), incarnation: 4 }],
-    lastArm: 7,
+    lastVersionSlot: 7,
   };
-  totals.change(desired);
+  writeDesiredState(path(), desired, expect.unreachable);
+  expect(JSON.parse(readFileSync(path(), 'utf8'))).toMatchObject({
+    versions: [{ arm: 0 }, { arm: 7, kept: { arms: [3] } }],
+    lastArm: 7,
+  });
   expect(readDesiredState(path())).toEqual(desired);
-  expect(versionAt(totals.now, nodeIdAt(3)).name).toBe('v2');
-  expect(versionAt(totals.now, nodeIdAt(9)).name).toBe('v1');
+  expect(versionAt(desired, nodeIdAt(3)).name).toBe('v2');
+  expect(versionAt(desired, nodeIdAt(9)).name).toBe('v1');
 });
 
 test("keeps only the main version's number after a full stop, because its sessions may come back", () => {
   const before = {
     ...initialDesiredState(2, null),
     versions: [v2, initialDesiredState(2, null).versions[0]],
-    lastArm: 9,
+    lastVersionSlot: 9,
   } as DesiredState;
-  const { versions, lastArm, drained } = initialDesiredState(4, before);
-  expect(versions).toMatchObject([{ name: 'v1', arm: 7, program: null, nodes: ['n1', 'n2', 'n3', 'n4'] }]);
-  expect([lastArm, drained]).toEqual([9, []]);
+  const { versions, lastVersionSlot, drained } = initialDesiredState(4, before);
+  expect(versions).toMatchObject([{ name: 'v1', versionSlot: 7, program: null, nodes: ['n1', 'n2', 'n3', 'n4'] }]);
+  expect([lastVersionSlot, drained]).toEqual([9, []]);
 });
 
 test('ignores a damaged file and impossible values', () => {
   expect(readDesiredState(path())).toBeNull();
-  new DesiredStateFile(path(), initialDesiredState(2, null), expect.unreachable);
+  writeDesiredState(path(), initialDesiredState(2, null), expect.unreachable);
   const good = JSON.parse(readFileSync(path(), 'utf8'));
   const reading = (change: object) => {
     writeFileSync(path(), JSON.stringify({ ...good, ...change }));
     return readDesiredState(path());
   };
-  for (const versions of [[], 'v1', [{ ...v2, arm: 16 }], [{ ...v2, name: '../v2' }]]) {
+  for (const versions of [
+    [],
+    'v1',
+    [{ ...toStoredVersion(v2), arm: 16 }],
+    [{ ...toStoredVersion(v2), name: '../v2' }],
+  ]) {
     expect(reading({ versions })).toBeNull();
   }
   expect(reading({ weights: { n1: -1, 'n 2': 3 }, rollout: { from: 'v1', to: 'v9' }, drained: ['two'] })).toMatchObject(
@@ -76,16 +79,15 @@ test.each([
 ])('reads a rollout with %j as a %s', (marks, kind) => {
   const initial = initialDesiredState(1, null);
   const rollout = { from: 'v1', to: 'v2', overMs: 0, sinceMs: null, part: 0, ...marks };
-  writeFileSync(path(), JSON.stringify({ ...initial, versions: [...initial.versions, v2], rollout }));
+  writeFileSync(
+    path(),
+    JSON.stringify({ ...initial, versions: [...initial.versions, v2].map(toStoredVersion), rollout }),
+  );
   expect(readDesiredState(path())?.rollout).toEqual({ kind, ...rollout });
 });
 
-test('warns if the file cannot be written, and keeps the state in memory', () => {
+test('warns if the file cannot be written', () => {
   const troubles: string[] = [];
-  const totals = new DesiredStateFile(join(folder, 'none', 'wishes.json'), initialDesiredState(1, null), (why) =>
-    troubles.push(why),
-  );
-  totals.change({ weights: { n1: 2 } });
-  expect(totals.now.weights).toEqual({ n1: 2 });
-  expect(troubles).toEqual(Array(2).fill(expect.stringMatching(/cannot be saved.*ENOENT/)));
+  writeDesiredState(join(folder, 'none', 'wishes.json'), initialDesiredState(1, null), (why) => troubles.push(why));
+  expect(troubles).toEqual([expect.stringMatching(/cannot be saved.*ENOENT/)]);
 });

@@ -6,7 +6,7 @@ import {
   shiftBuckets,
   stepMsMax,
 } from '@limpet/core';
-import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout, Rollout } from './desired-state.ts';
+import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout, Rollout } from '../../base/desired-state.ts';
 import { successorsOf } from './kept-versions.ts';
 
 /** Users move in this many groups, with one view each, so that few sessions move at a time. */
@@ -112,7 +112,7 @@ export function placementRulesOf(
   exceptions: readonly PlacementOverride[],
 ): PlacementRules {
   const versionSlotOf = (wanted: string): number =>
-    versions.find(({ name }) => name === wanted)?.arm ?? versions[0].arm;
+    versions.find(({ name }) => name === wanted)?.versionSlot ?? versions[0].versionSlot;
   const shift =
     rollout?.kind !== 'move'
       ? null
@@ -123,7 +123,7 @@ export function placementRulesOf(
         };
   const successors = successorsOf(versions);
   return {
-    main: versions[0].arm,
+    main: versions[0].versionSlot,
     shift,
     weights,
     exceptions,
@@ -138,7 +138,7 @@ export function nextVersionSlot(
   count: number,
   isPreferred: (versionSlot: number) => boolean = () => true,
 ): number {
-  const taken = new Set(versions.map((version) => version.arm));
+  const taken = new Set(versions.map((version) => version.versionSlot));
   const free = Array.from({ length: count }, (_, step) => (last + 1 + step) % count).filter((one) => !taken.has(one));
   const next = free.find(isPreferred) ?? free[0];
   if (next === undefined) throw new Error('broken invariant: there are more versions than version slots');

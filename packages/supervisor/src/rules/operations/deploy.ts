@@ -1,0 +1,184 @@
+import { firstCanarySlot, isVersionName } from '@limpet/core';
+import { type AppVersion, nodesOf, type Rollout, versionsMax } from '../../base/desired-state.ts';
+import { badCommand, ownReason } from '../../base/events.ts';
+import type { DeployTimes, NewVersion, StartedVersion } from './events.ts';
+import { releaseVersionSlot } from './kept-versions.ts';
+import { publishPlacement } from './members.ts';
+import { assertApp } from './restarts.ts';
+import { nextVersionSlot, watchMs } from './rollout.ts';
+import { advanceChangeover, changeOver, recallChangeover } from './rollout-changeover.ts';
+import { advanceMove, rollBack } from './rollout-move.ts';
+import { assertNoRollout, beginRollout, changeShare, findFailure, nextNodes, reportVersion } from './rollout-steps.ts';
+import { advanceStopFirst, mayShareFiles, recallStopFirst } from './rollout-stop-first.ts';
+import { advanceKept, advanceSwitch, endKept, switchBack } from './rollout-switch.ts';
+import { clusterNodesMax, setNodes } from './scaling.ts';
+import { type OperationStep, warn } from './state.ts';
+
+// The commands for versions of the app side by side. `deploy` only adds the new version and records a rollout. Each tick then calls
+// `advanceVersions`, which takes the next step in the file of the rollout's kind.
+
+const changeoverNote =
+  'with --over 0s, the new process starts while the old one still serves. If the app reads its data from files at its start, it loses what the old process saves after that. Deploy such an app without --over';
+
+/** Starts a version, and has all users of the main one move to it: in steps, at their next page load, or with one node in one step. */
+export function deploy(step: OperationStep, fresh: NewVersion, times: DeployTimes): StartedVersion {
+  const { overMs, isOverDefault, keepMs } = times;
+  assertNoRollout(step);
+  const { main, now } = step.desired;
+  const isSingle = hasOneNode(step) && (fresh.nodes ?? main.nodes.length) === 1;
+  const isPlain = isSingle && keepMs === 0 && isOverDefault;
+  const beside = now.versions.slice(1).find(({ nodes }) => nodes.some((node) => step.desired.wants(node)));
+  const version = planVersion(step, fresh, 0, false);
+  const course = { from: main.name, to: version.name, overMs: isPlain ? watchMs : overMs, sinceMs: null, part: 0 };
+  step.state.waitingSinceMs = null;
+  step.state.waitedMs = null;
+  step.effects.push({ kind: 'app-applied' });
+  if (isPlain && beside === undefined) {
+    // Only where the old version could not start again is it worth running the app's start twice.
+    const needsTrial = mayShareFiles(step, main, version) || step.options.envFile.length > 0;
+    const stage = needsTrial ? 'trial' : 'stop';
+    addVersion(step, { ...version, nodes: [] }, { kind: 'stop-first', ...course, stage, isRollback: false });
+    reportVersion(step, `${version.name} will start on ${version.nodes.join(' ')} when ${main.name} has ended`);
+    advanceStopFirst(step);
+    return version;
+  }
+  const isChangeover = isSingle && keepMs === 0 && course.overMs === 0;
+  if (isChangeover) addVersion(step, version, { kind: 'changeover', ...course, watchMs: 0 });
+  else addVersion(step, version, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
+  reportVersion(step, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${main.name}`);
+  if (!isSingle) return version;
+  if (isChangeover) return { ...version, note: changeoverNote };
+  if (keepMs > 0)
+    return warnOfTwoProcesses(step, version, '--keep-old', 'deploy with --keep-old 0s and without --over');
+  return isPlain
+    ? warnOfTwoProcesses(step, version, `${beside?.name} running`, `first run limpet canary recall ${beside?.name}`)
+    : warnOfTwoProcesses(step, version, '--over', 'deploy without --over');
+}
+
+const hasOneNode = ({ desired }: OperationStep): boolean =>
+  desired.main.nodes.filter((node) => desired.wants(node)).length === 1;
+
+function warnOfTwoProcesses(step: OperationStep, version: AppVersion, cause: string, remedy: string): StartedVersion {
+  const warning = `with ${cause}, two processes will serve at once, each with its own memory, so one may overwrite what users have changed in the other. If the app needs a single process, ${remedy}`;
+  warn(step, warning);
+  return { ...version, warning };
+}
+
+/** Starts a version that gets `share` percent of the new users. */
+export function startCanary(step: OperationStep, fresh: NewVersion, share: number): StartedVersion {
+  const version = planVersion(step, fresh, share, true);
+  addVersion(step, version, null);
+  reportVersion(step, `${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
+  step.effects.push({ kind: 'welcome' });
+  return hasOneNode(step) ? warnOfTwoProcesses(step, version, 'a canary', 'use limpet deploy') : version;
+}
+
+/** Throws LIMPET_BAD_COMMAND if the version cannot be added. Changes nothing. */
+function planVersion(step: OperationStep, fresh: NewVersion, share: number, isCanary: boolean): AppVersion {
+  assertApp(step, 'start beside it');
+  const { versions, lastVersionSlot } = step.desired.now;
+  const number = Math.max(...versions.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
+  const name = fresh.name ?? `v${number}`;
+  if (!isVersionName(name))
+    throw badCommand(`"${name}" is not a valid version name: use letters, digits, dot, dash, 32 at most`);
+  if (versions.some((one) => one.name === name)) throw badCommand(`there is a version ${name} already`);
+  if (versions.length >= versionsMax) throw badCommand(`there are ${versionsMax} versions already: recall one`);
+  const count = fresh.nodes ?? versions[0].nodes.length;
+  const taken = nodesOf({ versions });
+  if (!Number.isInteger(count) || count < 1 || taken.length + count > clusterNodesMax) {
+    throw badCommand(`cannot start ${count} nodes: a version needs at least one, and a cluster has at most 256`);
+  }
+  assertShare(step, name, share);
+  const nodes = nextNodes(step, count);
+  const isPreferred = (one: number): boolean => step.settings.hasSessionLog || one >= firstCanarySlot === isCanary;
+  // Each half rotates by itself, or every deploy after a canary would get version slot 0.
+  const last = !step.settings.hasSessionLog
+    ? (lastVersionSlot % firstCanarySlot) + (isCanary ? firstCanarySlot : 0)
+    : lastVersionSlot;
+  const versionSlot = nextVersionSlot(versions, last, versionsMax, isPreferred);
+  const { program, errorsMax } = fresh;
+  return {
+    name,
+    versionSlot,
+    program,
+    nodes,
+    share,
+    errorsMax,
+    ...(program.release && { folder: program.release.folder }),
+  };
+}
+
+/** Starts the version's nodes, and begins the rollout to it if there is one. */
+function addVersion(step: OperationStep, version: AppVersion, rollout: Rollout | null): void {
+  const [main, ...others] = step.desired.now.versions;
+  if (step.state.lastRecall?.version === version.name) step.state.lastRecall = null;
+  setNodes(step, {
+    versions: [main, ...others.map((one) => releaseVersionSlot(one, version.versionSlot)), version],
+    lastVersionSlot: version.versionSlot,
+    withdrawn: undefined,
+  });
+  publishPlacement(step);
+  if (rollout !== null) beginRollout(step, rollout);
+}
+
+/** Rolls back an unhealthy version, and takes the next step of the rollout. */
+export function advanceVersions(step: OperationStep): void {
+  const { desired } = step;
+  for (const version of desired.now.versions.slice(1)) {
+    if (version.kept !== undefined) advanceKept(step, version);
+    else if (desired.now.rollout === null && step.state.standby === null) {
+      const why = findFailure(step, version);
+      if (why !== null) rollBack(step, version, why);
+    }
+  }
+  const { rollout } = desired.now;
+  if (rollout?.kind === 'switch') advanceSwitch(step, rollout);
+  else if (rollout?.kind === 'move') advanceMove(step, rollout);
+  else if (rollout?.kind === 'changeover') advanceChangeover(step, rollout);
+  else advanceStopFirst(step);
+}
+
+/** Takes the step for which workers stand by, or lets them serve again if that is no longer possible. */
+export function onStoodBy(step: OperationStep): void {
+  const { standby } = step.state;
+  if (standby === null) return;
+  step.state.standby = null;
+  const { nodes, purpose } = standby;
+  const isTaken =
+    !step.facts.isEnding &&
+    (purpose.kind === 'change-over'
+      ? changeOver(step, purpose.rollout)
+      : switchBack(step, purpose.version, purpose.why));
+  if (!isTaken) step.effects.push({ kind: 'serve', nodes });
+}
+
+/** Sends all users of a version back to the main one; then its nodes end. */
+export function recallVersion(step: OperationStep, name: string): void {
+  if ((recallStopFirst(step, name) ?? recallChangeover(step, name)) !== null) return;
+  const version = sideVersion(step, name);
+  if (version.kept === undefined) rollBack(step, version, ownReason('as requested'));
+  else if (version.nodes.length > 0) endKept(step, version, 'it is recalled');
+}
+
+/** Applies to new users only. Existing users keep their version. */
+export function setShare(step: OperationStep, name: string, share: number): void {
+  const version = sideVersion(step, name);
+  if (version.kept !== undefined)
+    throw badCommand(`${name} is kept for open pages only: limpet rollback brings it back`);
+  assertShare(step, name, share);
+  changeShare(step, version, share);
+  reportVersion(step, `${name} gets ${share} % of the new users`);
+}
+
+function assertShare({ desired }: OperationStep, name: string, share: number): void {
+  const others = desired.now.versions.slice(1).reduce((sum, one) => sum + (one.name === name ? 0 : one.share), 0);
+  if (share >= 0 && share + others <= 100) return;
+  throw badCommand(`the share must be 0 to ${100 - others} percent, not ${share}: other versions have ${others}`);
+}
+
+/** Throws for the main version. */
+function sideVersion({ desired }: OperationStep, name: string): AppVersion {
+  const version = desired.versionNamed(name);
+  if (version !== desired.main) return version;
+  throw badCommand(`${name} is the main version: it gets all users that no other version gets`);
+}

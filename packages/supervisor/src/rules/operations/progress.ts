@@ -1,0 +1,81 @@
+import type { StopFirstRollout } from '../../base/desired-state.ts';
+import type { Audience } from '../../base/events.ts';
+import { failsToStart, type NodeSlot } from './nodes.ts';
+import { isOneStep } from './rollout.ts';
+import type { OperationState } from './state.ts';
+
+/** The part of the status that says how far operations have come. */
+export interface OperationStatus {
+  readonly ring: readonly string[];
+  /** Always null: a join or drain changes the ring at once. */
+  readonly next: readonly string[] | null;
+  /** The rollout in progress, or null. */
+  readonly rollout: RolloutStatus | null;
+  /** The last rollback since this supervisor began, or null. */
+  readonly lastRecall: { readonly version: string; readonly why: string; readonly warning?: string } | null;
+  /** The longest time for which the last deploy of a single node, or its rollback, has made requests wait; absent if it has not. */
+  readonly deployWaitMs?: number;
+  /** Number of users pinned to a node or a version. */
+  readonly exceptions: number;
+  /** Nodes that `limpet restart` has yet to restart, in order. */
+  readonly restarts: readonly string[];
+  /** Why the last rolling restart has stopped before its end; absent if it has not. */
+  readonly abandonedRestart?: string;
+  /** Every member has taken over its sessions. */
+  readonly settled: boolean;
+}
+
+interface RolloutStatus {
+  readonly from: string;
+  readonly to: string;
+  /** Percent of the users that have left, or are leaving. */
+  readonly moved: number;
+  /** Present if a single node is replaced, so that all users move at once. */
+  readonly isOneStep?: true;
+  /** Present if that node's worker ends before the next one starts. */
+  readonly stage?: StopFirstRollout['stage'];
+}
+
+/** The part of a node's status that says whether it is going to serve. */
+export interface NodeOutlook {
+  readonly id: string;
+  /** The desired mode. */
+  readonly mode: 'ready' | 'drain';
+  /** It will not be started again. */
+  readonly givenUp: boolean;
+  /** Present if its app does not start. Unless the node is given up, Limpet goes on trying. */
+  readonly failsToStart?: true;
+}
+
+export function describeOperations(state: OperationState, audience: Audience): OperationStatus {
+  const { lastRecall, waitedMs, abandonedRestart } = state;
+  const { rollout } = state.desired.now;
+  return {
+    ring: state.ring,
+    next: null,
+    rollout: rollout && {
+      from: rollout.from,
+      to: rollout.to,
+      moved: Math.round(100 * rollout.part),
+      ...(isOneStep(rollout) && { isOneStep: true }),
+      ...(rollout.kind === 'stop-first' && { stage: rollout.stage }),
+    },
+    lastRecall: lastRecall && {
+      version: lastRecall.version,
+      why: lastRecall.why[audience],
+      ...(lastRecall.warning !== undefined && { warning: lastRecall.warning }),
+    },
+    ...(waitedMs !== null && { deployWaitMs: waitedMs }),
+    exceptions: state.pins.length,
+    restarts: state.desired.dueRestarts.map(({ node }) => node),
+    ...(abandonedRestart !== null && { abandonedRestart: abandonedRestart[audience] }),
+    settled: state.settled,
+  };
+}
+
+export const describeOutlook = ({ desired }: OperationState, slot: NodeSlot): NodeOutlook => ({
+  id: slot.id,
+  mode: desired.wants(slot.id) ? 'ready' : 'drain',
+  givenUp: slot.givenUp,
+  ...(failsToStart(slot) && { failsToStart: true }),
+});

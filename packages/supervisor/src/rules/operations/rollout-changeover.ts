@@ -1,0 +1,93 @@
+import { unreachable } from '@limpet/core';
+import type { AppVersion, ChangeoverRollout } from '../../base/desired-state.ts';
+import { ownReason, type Reason } from '../../base/events.ts';
+import { publishPlacement } from './members.ts';
+import type { WorkerState } from './nodes.ts';
+import { decideChangeover } from './rollout.ts';
+import {
+  beginRollout,
+  beginStandby,
+  findFailure,
+  keepTrying,
+  promote,
+  recordRecall,
+  removeSource,
+  reportRecall,
+  reportVersion,
+  stopSource,
+} from './rollout-steps.ts';
+import type { OperationStep } from './state.ts';
+
+// A rollout of the kind `changeover` (`--over 0s` with one node) starts the new worker beside the old one, and swaps them in one view.
+
+export function advanceChangeover(step: OperationStep, rollout: ChangeoverRollout): void {
+  const { state, desired } = step;
+  const from = desired.versionNamed(rollout.from);
+  const to = desired.versionNamed(rollout.to);
+  if (rollout.watchMs === null) keepTrying(step, to);
+  const failure = findFailure(step, to);
+  const next = decideChangeover(rollout, from.nodes.length > 0, {
+    failure: failure?.text ?? null,
+    isTargetReady: readyWorkersOf(step, to).length > 0,
+    isSourceDown: !state.slots.some(({ version }) => version.name === from.name),
+    isSettled: state.settled,
+  });
+  switch (next.kind) {
+    case 'wait':
+      return;
+    case 'go':
+      // A worker that hangs could neither stand by nor hand its sessions over.
+      for (const worker of readyWorkersOf(step, from)) step.effects.push({ kind: 'kill-if-hung', worker });
+      beginStandby(step, from, step.options.drainMs, { kind: 'change-over', rollout });
+      return;
+    case 'leave':
+      stopSource(step, from);
+      return;
+    case 'end':
+      removeSource(step, rollout);
+      return;
+    case 'back':
+      reverseChangeover(step, rollout, failure ?? ownReason(next.why));
+      return;
+    default:
+      unreachable(next);
+  }
+}
+
+const readyWorkersOf = ({ state, desired }: OperationStep, { nodes }: AppVersion): readonly WorkerState[] =>
+  state.workers.filter(
+    ({ slot: { id }, readyAt, leaving, hasClosedServer }) =>
+      nodes.includes(id) && desired.wants(id) && readyAt !== null && !leaving && !hasClosedServer,
+  );
+
+/** False if the rollout was reversed, or the new worker has ended, while the old one finished its requests. */
+export function changeOver(step: OperationStep, rollout: ChangeoverRollout): boolean {
+  const { desired } = step;
+  if (desired.now.rollout !== rollout) return false;
+  const to = desired.versionNamed(rollout.to);
+  if (readyWorkersOf(step, to).length === 0) return false;
+  desired.change({ rollout: { ...rollout, part: 1, sinceMs: step.facts.epochMs } });
+  promote(step, desired.versionNamed(rollout.from), to);
+  publishPlacement(step);
+  reportVersion(step, `all users have changed over from ${rollout.from} to ${rollout.to}`);
+  stopSource(step, desired.versionNamed(rollout.from));
+  return true;
+}
+
+/** The old version still has all users, so the way back is complete at once. */
+function reverseChangeover(step: OperationStep, { from, to }: ChangeoverRollout, why: Reason): void {
+  recordRecall(step, step.desired.versionNamed(to), why);
+  const course = { from: to, to: from, overMs: 0, sinceMs: null, part: 1 };
+  beginRollout(step, { kind: 'changeover', ...course, watchMs: null });
+  step.effects.push({ kind: 'welcome' });
+  reportRecall(step, to, why, from);
+}
+
+/** Rolls back a changeover to this version, if it has not taken its step yet. Returns the old version's name, or null. */
+export function recallChangeover(step: OperationStep, name: string): string | null {
+  const { rollout } = step.desired.now;
+  if (rollout?.kind !== 'changeover' || rollout.to !== name || rollout.watchMs === null || rollout.part === 1)
+    return null;
+  reverseChangeover(step, rollout, ownReason('as requested'));
+  return rollout.from;
+}

@@ -1,0 +1,145 @@
+import type { NodeId } from '@limpet/core';
+import { type AppVersion, freeNodes, nodesOf, type Rollout } from '../../base/desired-state.ts';
+import { badCommand, because, ownReason, type Reason } from '../../base/events.ts';
+import { settlePins } from './kept-versions.ts';
+import { publishPlacement } from './members.ts';
+import { failsToStart } from './nodes.ts';
+import { setNodes } from './scaling.ts';
+import { announceNewCode, type OperationStep, type StandbyPurpose } from './state.ts';
+
+/*
+ * The steps that several kinds of rollout share. A rollout takes the users from its source (`from`) to its target (`to`). To recall a
+ * version is to give it up, and the rollback is the rollout in the other direction that follows.
+ */
+
+/** A rollout is rolled back after this many crashes of the new version's nodes. */
+const crashesMax = 3;
+
+export function beginRollout(step: OperationStep, rollout: Rollout): void {
+  step.state.crashes = 0;
+  step.desired.change({ rollout });
+  publishPlacement(step);
+}
+
+export function endRollout(step: OperationStep): void {
+  step.state.crashes = 0;
+  step.desired.change({ rollout: null });
+}
+
+export function assertNoRollout({ state, desired }: OperationStep): void {
+  const { rollout } = desired.now;
+  if (rollout !== null)
+    throw badCommand(`a rollout from ${rollout.from} to ${rollout.to} is in progress: wait until it ends`);
+  // The standby of a changeover belongs to a rollout. One that stands alone prepares the rollback of a deploy with `--keep-old`.
+  if (state.standby !== null) throw badCommand('a rollback is in progress: wait until it ends');
+}
+
+/** Call when a node has crashed or exited by itself. */
+export function countCrash(step: OperationStep, node: NodeId): void {
+  const { rollout } = step.desired.now;
+  if (rollout !== null && step.desired.versionNamed(rollout.to).nodes.includes(node)) step.state.crashes += 1;
+}
+
+/** Why the version is unhealthy, or null. The main version is judged only while the one that it replaces can return. */
+export function findFailure(step: OperationStep, version: AppVersion): Reason | null {
+  const { desired } = step;
+  const { rollout } = desired.now;
+  if (version === desired.main && (rollout === null || rollout.kind === 'move')) return null;
+  if (rollout?.to === version.name && !version.nodes.some((node) => desired.wants(node)))
+    return ownReason('its nodes are drained');
+  const slots = step.state.slots.filter(({ id }) => version.nodes.includes(id));
+  const down = slots.find(failsToStart);
+  if (down !== undefined) return because(`${down.id} does not start`, down.reason);
+  if (step.state.crashes >= crashesMax) {
+    const reason = slots.find((slot) => slot.reason !== null)?.reason ?? null;
+    return because(`its nodes have crashed ${step.state.crashes} times`, reason);
+  }
+  const failure = step.facts.versions.failureOf(version);
+  return failure === null ? null : ownReason(failure);
+}
+
+/** Why a rollout must not end with this version, although it has had too few requests for `findFailure`. Null if it may. */
+export function findDoubt({ facts }: OperationStep, version: AppVersion): Reason | null {
+  const doubt = facts.versions.doubtOf(version);
+  return doubt === null ? null : ownReason(doubt);
+}
+
+/** For the version to which a single node is rolled back. It has worked, so it is not given up: what keeps it from starting may pass. */
+export function keepTrying({ state }: OperationStep, { nodes }: AppVersion): void {
+  for (const { id, restarts } of state.slots) if (nodes.includes(id)) restarts.everReady = true;
+}
+
+/** Names that no node has. A stopping node keeps its name until it has ended. */
+export const nextNodes = ({ state, desired }: OperationStep, count: number): readonly NodeId[] =>
+  freeNodes([...nodesOf(desired.now), ...state.slots.map(({ id }) => id)], count);
+
+/** Has the version's serving workers end their requests and close their sockets. `onStoodBy` goes on. Does nothing while others stand by. */
+export function beginStandby(step: OperationStep, version: AppVersion, graceMs: number, purpose: StandbyPurpose): void {
+  const { state } = step;
+  if (state.standby !== null) return;
+  const nodes = version.nodes.filter((node) => state.ring.includes(node));
+  state.standby = { nodes, purpose };
+  step.effects.push({ kind: 'stand-by', nodes, graceMs });
+}
+
+/** The time for the requests of a version that is rolled back. Its fault may be that they never end. */
+export const rollbackGraceMs = ({ options }: OperationStep): number =>
+  Math.min(options.drainMs, options.deadlineMs / 2);
+
+/** The last users of `from` are about to move: removes its pins, and makes `to` the main version if `from` was. */
+export function promote(step: OperationStep, from: AppVersion, to: AppVersion): void {
+  const { desired } = step;
+  if (from === desired.main) {
+    const others = desired.now.versions.filter((one) => one !== from && one !== to);
+    desired.change({ versions: [{ ...to, share: 0 }, from, ...others], isDeployed: true });
+    step.effects.push({ kind: 'welcome' });
+  }
+  step.state.pins = settlePins(step.state.pins, desired.now.versions, from.versionSlot);
+}
+
+export function stopSource(step: OperationStep, from: AppVersion): void {
+  setNodes(step, { versions: step.desired.versionsWith({ ...from, nodes: [] }) });
+  // The names of its nodes will be free for others.
+  publishPlacement(step);
+  reportVersion(step, `all users of ${from.name} have moved: its nodes are stopping`);
+}
+
+export function removeSource(step: OperationStep, { from, to }: Rollout): void {
+  endRollout(step);
+  removeVersion(step, from);
+  reportVersion(step, `${from} is removed, and ${to} serves its users`);
+}
+
+export function publishVersions(step: OperationStep): void {
+  publishPlacement(step);
+  announceNewCode(step);
+}
+
+export function changeShare(step: OperationStep, version: AppVersion, share: number): void {
+  step.desired.change({ versions: step.desired.versionsWith({ ...version, share }) });
+  step.effects.push({ kind: 'welcome' });
+}
+
+export function removeVersion(step: OperationStep, name: string): void {
+  const [main, ...others] = step.desired.now.versions.filter((version) => version.name !== name);
+  if (main === undefined) throw new Error('broken invariant: the last version has ended');
+  step.desired.change({ versions: [main, ...others] });
+  step.effects.push({ kind: 'version-removed', name });
+  publishVersions(step);
+}
+
+/** Remembers why the version is given up, and its release folder, to which the link may still point. */
+export function recordRecall(step: OperationStep, { name, folder }: AppVersion, why: Reason, warning?: string): void {
+  step.state.lastRecall = { version: name, why, ...(warning !== undefined && { warning }) };
+  step.desired.change({ withdrawn: folder });
+}
+
+export function reportRecall(step: OperationStep, name: string, why: Reason, to = step.desired.main.name): void {
+  const messageOf = (words: string) => `${name} is rolled back, ${words}: its users go to ${to}`;
+  reportVersion(step, messageOf(why.text), messageOf(why.open));
+}
+
+export function reportVersion({ effects }: OperationStep, message: string, openMessage = message): void {
+  const texts = { message, ...(openMessage !== message && { openMessage }) };
+  effects.push({ kind: 'emit', event: { kind: 'operation', node: null, change: 'version', ...texts } });
+}

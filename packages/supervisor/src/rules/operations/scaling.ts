@@ -1,0 +1,97 @@
+import { LimpetError, type NodeId } from '@limpet/core';
+import { type DesiredState, freeNodes, nodesOf } from '../../base/desired-state.ts';
+import { badCommand } from '../../base/events.ts';
+import { dismissWorker, leaveRing, publishPlacement, stepMembership } from './members.ts';
+import type { NodeSlot } from './nodes.ts';
+import { advanceRestarts, assertApp, onNodeDown } from './restarts.ts';
+import { addNode, queueStart } from './starts.ts';
+import { type OperationStep, report } from './state.ts';
+
+// Which nodes run, and with which weight. A drain goes on in `stepMembership`, once the sessions are handed over, and ends in `onNodeDown`.
+
+/** As many nodes as `--nodes` allows. */
+export const clusterNodesMax = 256;
+const nodeWeightMax = 100;
+
+/** Throws LIMPET_UNKNOWN_NODE or LIMPET_LAST_NODE. */
+export function drainNode(step: OperationStep, name: string): void {
+  const { desired } = step;
+  const slot = step.state.slotOf(name);
+  if (!desired.wants(slot.id)) return;
+  if (!leaveRing(step, slot.id)) throw new LimpetError('LIMPET_LAST_NODE', { node: slot.id });
+  desired.change({ drained: [...desired.now.drained, slot.id] });
+  if (slot.worker !== null) slot.worker.isRestarting = false;
+  dismissIfUnready(step, slot);
+  report(step, slot.id, 'drain', `${slot.id} is being drained`);
+  advanceRestarts(step);
+}
+
+export function undrainNode(step: OperationStep, name: string): void {
+  const { desired } = step;
+  const slot = step.state.slotOf(name);
+  if (desired.wants(slot.id)) return;
+  desired.change({ drained: desired.now.drained.filter((node) => node !== slot.id) });
+  returnToRing(step, slot.id);
+  report(step, slot.id, 'undrain', `${slot.id} is back in service`);
+  queueStart(step, slot);
+}
+
+/** A worker that is being replaced goes on leaving, and `onNodeDown` lets its successor in. */
+function returnToRing(step: OperationStep, node: NodeId): void {
+  const worker = step.state.findSlot(node)?.worker;
+  if (!worker?.isRestarting && !worker?.hasClosedServer) stepMembership(step, { kind: 'undrain', node });
+}
+
+/** A node without a ready worker has nothing to hand over, so it need not wait for `Membership`. */
+function dismissIfUnready(step: OperationStep, slot: NodeSlot): void {
+  if (slot.worker === null) {
+    slot.nextStart = null;
+    slot.isQueued = false;
+    onNodeDown(step, slot, null);
+  } else if (slot.worker.readyAt === null) dismissWorker(step, slot.worker, 0);
+}
+
+/** `count`: the number of nodes of the main version. */
+export function scaleNodes(step: OperationStep, count: number): void {
+  assertApp(step, 'scale');
+  const [main, ...others] = step.desired.now.versions;
+  const all = nodesOf(step.desired.now);
+  const countMax = clusterNodesMax - (all.length - main.nodes.length);
+  if (!Number.isInteger(count) || count < 1 || count > countMax) {
+    throw badCommand(`scale needs a whole number from 1 to ${countMax}`);
+  }
+  // A stopping node of another version keeps its name until it has ended. One of this version can be reused.
+  const ending = step.state.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
+  const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
+  setNodes(step, { versions: [{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others] });
+  report(step, null, 'scale', `scaling from ${main.nodes.length} to ${count} nodes`);
+}
+
+/**
+ * Sets the versions and their nodes: starts new nodes, and drains those that are no longer listed. Throws LIMPET_LAST_NODE if only drained
+ * nodes would remain.
+ */
+export function setNodes(step: OperationStep, change: Pick<DesiredState, 'versions'> & Partial<DesiredState>): void {
+  const { state, desired } = step;
+  const nodes = nodesOf(change);
+  const drained = desired.now.drained.filter((node) => nodes.includes(node));
+  if (drained.length === nodes.length) throw new LimpetError('LIMPET_LAST_NODE', { node: drained[0] ?? '' });
+  const added = nodes.filter((node) => !nodesOf(desired.now).includes(node));
+  desired.change({ drained, ...change });
+  stepMembership(step, { kind: 'want', nodes });
+  // After a takeover, an earlier node of that name may count as drained.
+  for (const node of added) returnToRing(step, node);
+  for (const node of nodes) if (desired.wants(node)) queueStart(step, addNode(step, node));
+  for (const slot of state.slots.filter(({ id }) => !nodes.includes(id))) dismissIfUnready(step, slot);
+}
+
+/** A node with weight 2 gets twice as many users as one with 1. */
+export function weighNode(step: OperationStep, name: string, weight: number): void {
+  const { desired } = step;
+  if (!(weight > 0 && weight <= nodeWeightMax))
+    throw badCommand(`a weight is a number above 0, ${nodeWeightMax} at most`);
+  if (!nodesOf(desired.now).some((node) => node === name)) throw badCommand(`there is no node "${name}"`);
+  const { [name]: _, ...weights } = desired.now.weights;
+  desired.change({ weights: weight === 1 ? weights : { ...weights, [name]: weight } });
+  publishPlacement(step);
+}

@@ -1,0 +1,292 @@
+import { lagMsMax, type Member, type NodeId, versionSlotOfMember } from '@limpet/core';
+import { numberInstances, versionAt } from '../../base/desired-state.ts';
+import { ownReason } from '../../base/events.ts';
+import type { WorkerEnding } from './events.ts';
+import { describeOverdue, describeOverdueEnd, planOverdueStart } from './failed-starts.ts';
+import { stepMembership } from './members.ts';
+import { decideRuns, NodeSlot, type ReadyCheck, WorkerState } from './nodes.ts';
+import { announceNewCode, type OperationState, type OperationStep, warn } from './state.ts';
+
+// When a worker starts, how long it may take, and what follows if it fails.
+
+/** Delays a restart so that the survivors take over first: starting Node costs a third of a second of CPU time. */
+const takeOverMs = 60;
+/** The ready timeout runs in steps. No event shows that a child process listens, so each step of a first start looks for one. */
+const startStepMs = 2_000;
+/** How often a start that waits for room looks again. */
+const roomCheckMs = 200;
+/** The most by which a worker that starts beside the workers of a busy cluster may prolong its start. */
+const yieldMsMax = 15_000;
+
+/** The slot of the node, a new one if there is none. Nothing is started yet. `versionSlot`: of the version that an inherited node runs. */
+export function addNode({ state, desired, effects }: OperationStep, node: NodeId, versionSlot?: number): NodeSlot {
+  const known = state.findSlot(node);
+  if (known !== undefined) return known;
+  const slot = new NodeSlot(node, versionAt(desired.now, node, versionSlot));
+  state.slots.push(slot);
+  effects.push({ kind: 'node-added', slot });
+  return slot;
+}
+
+/** Queues the node for a start unless it runs, and forgets its failures. */
+export function queueStart(step: OperationStep, slot: NodeSlot): void {
+  if (slot.worker !== null) return;
+  forgetFailures(step, slot);
+  slot.isQueued = true;
+  startQueued(step);
+}
+
+/** Call when an operator asks for another worker of the node, whose code may have changed. */
+export function forgetFailures({ state: { overdueFirsts } }: OperationStep, slot: NodeSlot): void {
+  slot.restarts.reset();
+  slot.nextStart = null;
+  slot.failedStarts.clear();
+  slot.givenUp = false;
+  slot.expectsNewCode = true;
+  const first = overdueFirsts.get(slot.version.name);
+  if (first?.slot.worker !== first) overdueFirsts.delete(slot.version.name);
+}
+
+/** Leaves half of the processors to the serving nodes, because many starts at once would slow all requests. */
+export function startQueued(step: OperationStep): void {
+  const { state, nowMs } = step;
+  const { workers, slots, queueWait } = state;
+  state.queueWait = null;
+  if (state.isQueueHeld) return;
+  const starting = workers.filter(({ readyAt }) => readyAt === null).length;
+  const room = workers.length > starting ? Math.max(0, step.settings.concurrentStartsMax - starting) : slots.length;
+  const next = slots.filter(({ isQueued }) => isQueued).slice(0, room);
+  const sinceMs = queueWait?.sinceMs ?? nowMs;
+  if (next.length > 0 && !mayStart(step, 'queued', sinceMs)) state.queueWait = { sinceMs, atMs: nowMs + roomCheckMs };
+  else for (const slot of next) startWorker(step, slot);
+}
+
+const hasReadyWorker = ({ workers }: OperationState): boolean => workers.some(({ readyAt }) => readyAt !== null);
+
+/** A start has to wait for room only while other workers serve. */
+const mayStart = ({ state, facts, nowMs }: OperationStep, cause: 'death' | 'queued', sinceMs: number): boolean =>
+  !hasReadyWorker(state) || facts.capacity.allowsStart(cause, sinceMs, nowMs);
+
+export function startWorker(step: OperationStep, slot: NodeSlot): void {
+  const { desired, facts, nowMs } = step;
+  if (facts.isEnding) return;
+  const incarnation = facts.lastIncarnationOf(slot.id) + 1;
+  slot.isQueued = false;
+  slot.nextStart = null;
+  slot.incarnation = incarnation;
+  slot.restarts.countStart(nowMs);
+  const { restarts } = desired.now;
+  // A node that crashes before its turn in a rolling restart comes back as it was, and keeps its turn: the new release may be broken.
+  const waiting = desired.dueRestarts.slice(1).find(({ node, folder }) => node === slot.id && folder !== undefined);
+  if (waiting) desired.change({ restarts: restarts.map((one) => (one === waiting ? { ...one, incarnation } : one)) });
+  const version = { ...versionAt(desired.now, slot.id), ...(waiting?.folder && { folder: waiting.folder }) };
+  const worker = new WorkerState(slot, nowMs);
+  slot.worker = worker;
+  awaitReady(step, worker, 0);
+  step.effects.push({ kind: 'launch', worker, version });
+}
+
+/** A member of the inherited view is ready and has served; any other worker must report ready within the usual timeout. */
+export function inheritWorker(step: OperationStep, node: NodeId, incarnation: number, member: Member | null): void {
+  const slot = addNode(step, node, member === null ? undefined : versionSlotOfMember(member));
+  slot.incarnation = incarnation;
+  slot.restarts.firstStartAt = step.nowMs;
+  slot.worker = new WorkerState(slot, step.nowMs);
+  if (member === null) awaitReady(step, slot.worker, 0);
+  else markReady(step, slot.worker);
+}
+
+/** Lets the next workers run the app's code, and starts the next nodes. Call when a worker has connected, become ready or ended. */
+export function advanceStarts(step: OperationStep): void {
+  const { state, options, facts } = step;
+  for (const worker of decideRuns(state.workers, options.startTogether)) {
+    const first = state.overdueFirsts.get(worker.slot.version.name)?.overdue;
+    if (first) {
+      giveUp(step, worker, describeOverdueEnd(first));
+      continue;
+    }
+    worker.runsApp = true;
+    // The ready timeout, and the time limit for failed starts, count from now.
+    awaitReady(step, worker, 0);
+    if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = step.nowMs;
+    // The app may read its number as soon as it runs.
+    sendInstanceNumbers(step);
+    const mayYield = facts.capacity.isBusy && hasReadyWorker(state);
+    const yieldMs = mayYield ? Math.min(yieldMsMax, options.readyTimeoutMs / 4) : 0;
+    step.effects.push({ kind: 'run', worker, yieldMs });
+  }
+  startQueued(step);
+}
+
+/** The nodes by their `NODE_APP_INSTANCE`. */
+export const instanceOrderOf = (state: OperationState): readonly NodeId[] =>
+  numberInstances(state.desired.now, (node) => state.findSlot(node)?.givenUp === true);
+
+/** Sends each worker its `NODE_APP_INSTANCE`, if that has changed. */
+export function sendInstanceNumbers({ state, effects }: OperationStep): void {
+  // The node that loses the 0 is told before the node that gets it.
+  for (const [number, node] of [...instanceOrderOf(state).entries()].reverse()) {
+    const worker = state.findSlot(node)?.worker;
+    if (!worker?.isConnected || worker.instance === number) continue;
+    worker.instance = number;
+    effects.push({ kind: 'instance', worker, number });
+  }
+}
+
+/** The worker is ready, and joins the ring when `Membership` lets it. */
+export function joinWorker(step: OperationStep, worker: WorkerState): void {
+  const { state, desired, effects } = step;
+  const { slot, incarnation, overdue } = worker;
+  // A worker that was told to stop during its start must not join the ring.
+  if (worker.leaving || worker.readyAt !== null || overdue?.outcome) return;
+  if (overdue !== null) {
+    // The app has had SIGTERM, and may have closed what it needs to serve. So a worker that is ready too late is stopped all the same.
+    overdue.outcome = 'ready';
+    worker.check = null;
+    effects.push({ kind: 'stop', worker, drainMs: 0 });
+    return;
+  }
+  if (slot.expectsNewCode) announceNewCode(step);
+  markReady(step, worker);
+  const startMs = step.nowMs - worker.startedAt;
+  if (startMs > (state.longestStartMs ?? 0)) {
+    state.longestStartMs = startMs;
+    effects.push({ kind: 'welcome' });
+  }
+  effects.push({ kind: 'accepted', worker });
+  const { versionSlot } = versionAt(desired.now, slot.id);
+  stepMembership(step, { kind: 'ready', node: slot.id, incarnation, versionSlot });
+  advanceStarts(step);
+}
+
+function markReady({ state, nowMs }: OperationStep, worker: WorkerState): void {
+  const { slot } = worker;
+  worker.readyAt = nowMs;
+  worker.check = null;
+  slot.restarts.everReady = true;
+  slot.failedStarts.clear();
+  slot.reason = null;
+  slot.expectsNewCode = false;
+  state.overdueFirsts.delete(slot.version.name);
+}
+
+/** The next moment at which a start, or the end of a worker's time, is due; null if none is. */
+export function findDueTime({ slots, queueWait }: OperationState): number | null {
+  let first = queueWait?.atMs ?? Number.POSITIVE_INFINITY;
+  for (const { nextStart, worker } of slots)
+    first = Math.min(first, nextStart?.atMs ?? first, worker?.check?.atMs ?? first);
+  return Number.isFinite(first) ? first : null;
+}
+
+export function onDue(step: OperationStep): void {
+  const { state, nowMs } = step;
+  for (const slot of state.slots) {
+    const { nextStart, worker } = slot;
+    if (worker?.check && worker.check.atMs <= nowMs) checkStart(step, worker, worker.check);
+    if (nextStart === null || nextStart.atMs > nowMs) continue;
+    // Right after a death the survivors need the processors, for their new users and for code that they have not run before.
+    if (nextStart.diedAtMs === null || mayStart(step, 'death', nextStart.diedAtMs)) startWorker(step, slot);
+    else slot.nextStart = { ...nextStart, atMs: nowMs + roomCheckMs };
+  }
+  if (state.queueWait !== null && state.queueWait.atMs <= nowMs) startQueued(step);
+}
+
+/** `spentMs`: the part of the ready timeout that is over. */
+function awaitReady({ options: { readyTimeoutMs }, nowMs }: OperationStep, worker: WorkerState, spentMs: number): void {
+  const stepMs = Math.min(startStepMs, readyTimeoutMs - spentMs);
+  worker.dueAt = nowMs + readyTimeoutMs - spentMs;
+  worker.check = { atMs: nowMs + stepMs, spentMs: spentMs + stepMs };
+}
+
+function checkStart(step: OperationStep, worker: WorkerState, check: ReadyCheck): void {
+  worker.check = null;
+  if (worker.overdue !== null) {
+    worker.overdue.outcome = 'killed';
+    step.effects.push({ kind: 'signal', worker, signal: 'SIGKILL' });
+    return;
+  }
+  // A worker that waits for its turn gets its time afterwards.
+  if (worker.isConnected && !worker.runsApp) return;
+  if (worker.slot.restarts.everReady) goOnWaiting(step, worker, check);
+  else step.effects.push({ kind: 'inspect', worker, check });
+}
+
+/** Ends a worker that is not ready in time. */
+export function goOnWaiting(step: OperationStep, worker: WorkerState, { atMs, spentMs }: ReadyCheck): void {
+  const lateMs = step.nowMs - atMs;
+  if (spentMs < step.options.readyTimeoutMs) awaitReady(step, worker, spentMs);
+  // If the supervisor itself was paused, the worker's messages may be unread, and the worker may have been paused too.
+  else if (lateMs > lagMsMax) awaitReady(step, worker, spentMs - Math.min(lateMs, spentMs));
+  else endOverdue(step, worker);
+}
+
+/** Limpet's own listener keeps SIGTERM from ending the process, so only the app's listeners act on it. */
+function endOverdue(step: OperationStep, worker: WorkerState): void {
+  const { state } = step;
+  const { slot } = worker;
+  const isAlone = !state.workers.some(
+    (other) => other.readyAt !== null && other.slot.version.name === slot.version.name,
+  );
+  // In a rolling restart, the ready workers of its version run the old code.
+  const isFirst = worker.runsApp && slot.expectsNewCode && (isAlone || slot.restarts.everReady);
+  const overdue = planOverdueStart(step.options, isFirst);
+  worker.overdue = overdue;
+  worker.dueAt = step.nowMs + overdue.graceMs;
+  worker.check = { atMs: worker.dueAt, spentMs: step.options.readyTimeoutMs };
+  if (isFirst && isAlone) state.overdueFirsts.set(slot.version.name, worker);
+  slot.reason = ownReason(describeOverdue(overdue));
+  warn(step, `${slot.id} is not ready: ${slot.reason.text}`);
+  step.effects.push({ kind: 'signal', worker, signal: 'SIGTERM' });
+}
+
+/** A child process of the worker has the public port, and so would that of each other worker of its version. */
+export function refuseLauncher(step: OperationStep, { slot }: WorkerState): void {
+  for (const worker of step.state.workers) {
+    if (worker.slot.restarts.everReady || worker.slot.version.name !== slot.version.name) continue;
+    giveUp(step, worker, 'it is a launcher: its child process listens on the port, and has to be started directly');
+  }
+}
+
+function giveUp({ effects }: OperationStep, worker: WorkerState, why: string): void {
+  worker.isHopeless = true;
+  effects.push({ kind: 'signal', worker, signal: 'SIGKILL', why });
+}
+
+/** Plans the next start of a node whose worker has ended unasked, or gives the node up. */
+export function restartLater(step: OperationStep, worker: WorkerState, { why, isKilled, downMs }: WorkerEnding): void {
+  const { state, desired, effects, nowMs } = step;
+  const { slot, readyAt } = worker;
+  if (!isKilled) slot.restarts.failures += 1;
+  slot.reason = why;
+  if (step.facts.isEnding) return;
+  if (downMs > 0) {
+    slot.nextStart = { atMs: nowMs + downMs, diedAtMs: null };
+    return;
+  }
+  // An operator has asked for a restart since this start began, so its failure says nothing about the next one.
+  const isOutdated = desired.now.restarts.some(
+    ({ node, incarnation }) => node === slot.id && incarnation === slot.incarnation,
+  );
+  const overdue = isOutdated ? null : worker.overdue;
+  if (isOutdated) state.overdueFirsts.delete(slot.version.name);
+  else if (readyAt === null) slot.reason = slot.failedStarts.record(why, worker.startedAt, nowMs);
+  if (overdue?.isFirst) slot.failedStarts.isFinal = true;
+  // After a start that was finished, though late, there is no migration that a replacement could start into.
+  const isFinished = overdue?.outcome === 'ready' && slot.restarts.everReady;
+  if (isFinished) state.overdueFirsts.delete(slot.version.name);
+  const about = { node: slot.id, reason: slot.reason.text, openReason: slot.reason.open };
+  const decision = slot.restarts.decide(readyAt, nowMs);
+  // In watch mode, an app that no node could start is not tried again until a file changes.
+  const awaitsChange = step.options.watch && !state.slots.some(({ restarts }) => restarts.everReady);
+  if (decision.kind === 'giveUp' || worker.isHopeless || (overdue?.isFirst && !isFinished) || awaitsChange) {
+    slot.givenUp = true;
+    effects.push({ kind: 'emit', event: { kind: 'node-failed', ...about } }, { kind: 'node-given-up', slot });
+    stepMembership(step, { kind: 'givenUp', node: slot.id });
+    if (state.slots.every(({ givenUp, restarts }) => givenUp && !restarts.everReady))
+      effects.push({ kind: 'all-failed', reason: about.reason });
+  } else if (readyAt === null) {
+    const retryMs = decision.delayMs;
+    effects.push({ kind: 'emit', event: { kind: 'start-failed', ...about, incarnation: slot.incarnation, retryMs } });
+    slot.nextStart = { atMs: nowMs + retryMs, diedAtMs: null };
+  } else slot.nextStart = { atMs: nowMs + Math.max(decision.delayMs, takeOverMs), diedAtMs: nowMs };
+}
