@@ -51,7 +51,7 @@ class Debugger {
 
 test('a debugger stops a worker at a breakpoint for longer than the hang limit: nobody is killed', async () => {
   const flags = ['--hang-kill', '2s', '--node-args', '--inspect=127.0.0.1:0'];
-  const cluster = await startCluster({ flags });
+  const cluster = await startCluster({ nodes: 2, flags });
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
   const before = await cluster.status();
@@ -81,7 +81,7 @@ test('a debugger stops a worker at a breakpoint for longer than the hang limit: 
 
 test('SIGUSR1 opens the debugger of a worker whose loop is blocked already: it is not killed', async () => {
   const flags = ['--hang-kill', '4s', '--node-args', `--inspect-port=127.0.0.1:${await reservePort()}`];
-  const cluster = await startCluster({ flags });
+  const cluster = await startCluster({ nodes: 2, flags });
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
   const pid = (await cluster.status()).nodes.find(({ id }) => id === node)?.pid;

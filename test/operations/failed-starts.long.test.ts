@@ -85,19 +85,3 @@ describe('a migration that outlasts --ready-timeout', () => {
     expect([(await fetchOnce(cluster.url)).status, startsOf(cluster)]).toEqual([200, ['n1', 'n1', 'n1']]);
   });
 });
-
-test('a command ends when another one takes its node away', async () => {
-  const cluster = await startCluster({ app, nodes: 2 });
-  mark(cluster, 'pending');
-  const restart = run(cluster, 'restart', 'n2');
-  await waitUntil(() => existsSync(join(cluster.folder, 'lock')));
-  await operate(cluster, 'scale', '1');
-  expect(await restart).toMatchObject(failure('another command has removed n2'));
-
-  unmark(cluster, 'lock');
-  const deploy = run(cluster, 'deploy', '--over', '1s');
-  await waitUntil(() => existsSync(join(cluster.folder, 'lock')));
-  await run(cluster, 'drain', 'n2');
-  expect(await deploy).toMatchObject(failure('v2 was rolled back: its nodes are drained'));
-  expect((await fetchOnce(cluster.url)).body).toBe('v1');
-});

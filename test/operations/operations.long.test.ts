@@ -1,5 +1,7 @@
 import { expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -35,7 +37,7 @@ async function watchDrain(cluster: SpawnedCluster) {
 }
 
 test('reports how much of a drain is left, and gives each node its share when 4 nodes become 6, then 3, under load', async () => {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ nodes: 4 });
   const users = await createUsers(cluster.url, sessionCount);
   const [, total] = await evenShares(cluster, 4);
   const seen = await watchDrain(cluster);
@@ -54,4 +56,22 @@ test('reports how much of a drain is left, and gives each node its share when 4 
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);
   expect((await cluster.status()).lastDeaths).toEqual([]);
+});
+
+test('a node is killed by command while it ends in order: the command is answered', async () => {
+  const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '4s'] });
+  const url = new URL('/echo', cluster.url).href.replace(/^http/, 'ws');
+  for (let at = 0; at < 12; at += 1) {
+    const socket = new WebSocket(url);
+    await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
+  }
+  const restart = operate(cluster, 'restart', 'n2');
+  await waitUntil(async () => !(await cluster.status()).ring.includes('n2'), { what: 'n2 to leave' });
+  const kill = ['kill', 'n2', '--signal', 'TERM', '--run-dir', cluster.runDir];
+  expect((await runLimpet(kill, { timeoutMs: 25_000 })).code).not.toBeNull();
+  await restart;
+  expect((await cluster.settled()).nodes.map(({ id, health }) => [id, health])).toEqual([
+    ['n1', 'alive'],
+    ['n2', 'alive'],
+  ]);
 });

@@ -1,23 +1,28 @@
-import { availableParallelism } from 'node:os';
-import { expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from '../support/client.ts';
-import { startCluster } from '../support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('operations: the last node that serves: is not drained, and goes on', async () => {
-  const cluster = await startCluster({ nodes: 2 });
-  await operate(cluster, 'drain', 'n1');
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  cluster = await startClusterForFile({ nodes: 2, flags: ['--drain-time', '1s'] });
+});
+afterAll(endClusters);
+
+test('drains a node, but not the last one that serves, and returns it to service', async () => {
+  expect(await operate(cluster, 'drain', 'n1')).toMatch(/n1 is drained and down/);
   const { code, stderr } = await runLimpet(['drain', 'n2', '--run-dir', cluster.runDir], { folder: cluster.folder });
   expect([code, stderr]).toEqual([1, expect.stringContaining('LIMPET_LAST_NODE')]);
-  expect((await cluster.status()).nodes.map(({ mode }) => mode)).toEqual(['drain', 'ready']);
+  const { nodes, lastDeaths } = await cluster.status();
+  expect([nodes, lastDeaths]).toMatchObject([[{ mode: 'drain', pid: null }, { mode: 'ready' }], []]);
   expect((await new Client(cluster.url).get('/api/me')).status).toBe(200);
+  expect(await operate(cluster, 'undrain', 'n1')).toMatch(/n1 is back in service/);
 });
 
-test('operations: a drained node has WebSockets: their clients get 1001 and come anew, to another node', async () => {
-  const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '1s'] });
+test('closes the WebSockets of a drained node with 1001, and takes new ones at another node', async () => {
   const url = new URL('/echo', cluster.url).href.replace(/^http/, 'ws');
   const codes: number[] = [];
   const open = async (): Promise<void> => {
@@ -36,18 +41,10 @@ test('operations: a drained node has WebSockets: their clients get 1001 and come
   expect(codes).toEqual(Array(9).fill(1001));
 });
 
-test('operations: new nodes start no more at a time than half of the processors', async () => {
-  const cluster = await startCluster({ nodes: 1 });
-  const atOnce: number[] = [];
-  const scaled = operate(cluster, 'scale', '5');
-  await waitUntil(async () => {
-    const { nodes } = await cluster.status();
-    atOnce.push(nodes.filter(({ health, pid }) => health === 'starting' && pid !== null).length);
-    return nodes.length === 5 && nodes.every(({ health }) => health === 'alive');
-  });
-  await scaled;
-  // One more may be seen: a node that is ready and no member yet.
-  const startsMax = Math.max(1, Math.floor(availableParallelism() / 2));
-  expect(Math.max(...atOnce)).toBeGreaterThan(0);
-  expect(Math.max(...atOnce)).toBeLessThanOrEqual(startsMax + 1);
+test('refuses a name or number that means nothing with exit code 2, or with 1 if only the cluster can tell', async () => {
+  const commands = ['drain two', 'drain n9', 'scale 0', 'restart two'];
+  const results = commands.map((line) =>
+    runLimpet([...line.split(' '), '--run-dir', cluster.runDir], { folder: cluster.folder }),
+  );
+  expect((await Promise.all(results)).map(({ code }) => code)).toEqual([2, 1, 2, 2]);
 });

@@ -7,23 +7,33 @@ import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test.each(['buddy', 'memory'])(
-  'one node, store %s: restarted twice under load: no request fails, no session is lost, one process at a time',
-  async (store) => {
-    const cluster = await startCluster({ nodes: 1, flags: ['--store', store] });
-    const users = await createUsers(cluster.url, 20);
-    const load = startLoad(users);
-    const [before] = (await cluster.status()).nodes;
-    expect(await operate(cluster, 'restart', 'n1')).toMatch(/n1 was restarted/);
-    expect(await operate(cluster, 'restart', '--rolling')).toMatch(/all nodes were restarted/);
-    const [after] = (await cluster.settled()).nodes;
-    expect(after?.incarnation).toBe((before?.incarnation ?? 0) + 2);
-    const outcome = await load.end();
-    expect(outcome).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
-    expect(load.otherFailures).toBe(0);
-    expect(cluster.events.filter(({ event }) => event === 'died' || event === 'warning')).toEqual([]);
-  },
-);
+// The generated test does this with the store `buddy`.
+test('restarts the only node twice under load with the store memory, and loses no request and no session', async () => {
+  const cluster = await startCluster({ nodes: 1, flags: ['--store', 'memory'] });
+  const users = await createUsers(cluster.url, 20);
+  const load = startLoad(users);
+  const [before] = (await cluster.status()).nodes;
+  expect(await operate(cluster, 'restart', 'n1')).toMatch(/n1 was restarted/);
+  expect(await operate(cluster, 'restart', '--rolling')).toMatch(/all nodes were restarted/);
+  const [after] = (await cluster.settled()).nodes;
+  expect(after?.incarnation).toBe((before?.incarnation ?? 0) + 2);
+  const outcome = await load.end();
+  expect(outcome).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
+  expect(load.otherFailures).toBe(0);
+  expect(cluster.events.filter(({ event }) => event === 'died' || event === 'warning')).toEqual([]);
+});
+
+test('shows a paused node in the status, and lets the same process go on', async () => {
+  // The only node is not killed as hung, however long the commands take.
+  const cluster = await startCluster({ nodes: 1 });
+  const before = await cluster.status();
+  await operate(cluster, 'pause', 'n1');
+  const paused = await cluster.status();
+  await operate(cluster, 'resume', 'n1');
+  const after = await cluster.settled();
+  expect([before, paused, after]).toMatchObject([false, true, false].map((paused) => ({ nodes: [{ paused }] })));
+  expect(after.nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
+});
 
 test('one node: a reload that needs a new process restarts it, and no session is lost', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-reload-'));

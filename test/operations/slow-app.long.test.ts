@@ -13,10 +13,8 @@ test.each([
   const folder = temporaryFolder();
   const app = join(folder, 'app.mjs');
   const listen = 'createServer((_req, res) => res.end()).listen(process.env.PORT)';
-  // The first start makes the need known. The second takes longer than the default deadline, and far less than the wait that is granted.
-  const delay = "existsSync('started') ? 10_500 : (writeFileSync('started', ''), 6_000)";
-  const imports = "import { existsSync, writeFileSync } from 'node:fs'; import { createServer } from 'node:http';";
-  writeFileSync(app, `${imports} setTimeout(() => ${listen}, ${delay});`);
+  // Each start takes longer than the default deadline. The first makes that known, so requests wait twice as long for the second.
+  writeFileSync(app, `import { createServer } from 'node:http'; setTimeout(() => ${listen}, 10_500);`);
   const cluster = await startCluster({ app, folder, nodes: 1, flags });
   const ending = cause === 'kill' ? cluster.kill('n1') : operate(cluster, 'restart');
   await waitUntil(async () => (await cluster.status()).nodes[0]?.incarnation === 2);

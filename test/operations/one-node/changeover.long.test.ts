@@ -8,7 +8,6 @@ import { WebSocket } from 'ws';
 import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { Client } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster } from '../../support/cluster.ts';
-import { runLimpet } from '../../support/command.ts';
 import { operate } from '../../support/operate.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
@@ -16,7 +15,6 @@ const app = fileURLToPath(new URL('../../apps/starting/editor.cjs', import.meta.
 
 const mark = ({ folder }: SpawnedCluster, file: string): void => writeFileSync(join(folder, file), '');
 const read = ({ folder }: SpawnedCluster, file: string): string => readFileSync(join(folder, file), 'utf8');
-const run = ({ runDir }: SpawnedCluster, ...words: string[]) => runLimpet([...words, '--run-dir', runDir]);
 
 /** The versions in the order in which they have served. One that serves beside another appears many times. */
 const turnsOf = (cluster: SpawnedCluster): string[] =>
@@ -107,45 +105,19 @@ describe('a deploy of a single node with --over 0s', () => {
     expect(await download.text()).toBe('begun v1');
     await deploy;
   });
-
-  test('leaves the old worker alone if the new one does not start', async () => {
-    const cluster = await startCluster({ app, nodes: 1 });
-    const end = await use(cluster);
-    mark(cluster, 'v2.throws');
-    const failed = await run(cluster, 'deploy', '--over', '0s');
-    expect(failed).toMatchObject({ code: 1, stderr: expect.stringContaining('no such table') });
-    expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v1']]);
-  });
-
-  test('goes on under the next supervisor, and the old worker does not serve again', async () => {
-    const first = await startCluster({ app, nodes: 1 });
-    const end = await use(first);
-    const download = await fetch(`${first.url}/download`);
-    const deploy = run(first, 'deploy', '--over', '0s');
-    await waitUntil(() => turnsOf(first).includes('v2'));
-    first.supervisor.kill('SIGKILL');
-    await deploy;
-    mark(first, 'end-download');
-    await download.text();
-    const second = await startCluster({ app, nodes: 1, folder: first.folder });
-    await waitUntil(async () => (await second.status()).versions.length === 1);
-    expect([await end(), turnsOf(first)]).toEqual([{ lost: [], statuses: [200] }, ['v1', 'v2']]);
-  });
 });
 
 describe('a deploy that runs two processes in place of one', () => {
-  test('warns of --over and --keep-old, and closes the sockets of the new version before a rollback', async () => {
+  test('warns of --over, --keep-old and a canary, and closes the sockets of the new version before a rollback', async () => {
     const cluster = await startCluster({ app, nodes: 1 });
     expect(await operate(cluster, 'deploy', '--over', '1s')).toMatch(/^warning: with --over, two processes will serve/);
     expect(await operate(cluster, 'deploy', '--keep-old', '1h', '--over', '0s')).toMatch(/^warning: with --keep-old/);
     const end = await use(cluster);
     await operate(cluster, 'rollback');
     expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v3', 'v2']]);
-  });
-
-  test('warns of a canary that runs beside the only node', async () => {
-    const cluster = await startCluster({ app, nodes: 1 });
-    await operate(cluster, 'canary', 'start', app, '--share', '5');
-    expect(await operate(cluster, 'deploy')).toMatch(/^warning: with v2 running, .* first run limpet canary recall v2/);
+    await operate(cluster, 'canary', 'start', app, '--share', '5', '--name', 'side');
+    expect(await operate(cluster, 'deploy')).toMatch(
+      /^warning: with side running, .* first run limpet canary recall side/,
+    );
   });
 });

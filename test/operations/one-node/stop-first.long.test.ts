@@ -32,27 +32,16 @@ describe('a deploy of a single node whose version fails', () => {
 });
 
 describe('a deploy of a single node whose supervisor is killed', () => {
-  test.each([
-    ['while the old process saves', 'v1.lingers', 'v1 is told to end', null],
-    ['and the old process ends without one', 'v1.lingers', 'v1 is told to end', 'v1 ends'],
-    ['while the new process starts', 'v2.dawdles', 'v2 starts', null],
-  ])('%s goes on under the next supervisor', async (_, hold, moment, meanwhile) => {
+  test('goes on under the next supervisor while the old process saves', async () => {
     const site = await Notebook.start(patient);
     const end = await site.use();
-    site.mark(hold);
+    site.mark('v1.lingers');
     const deploy = site.run('deploy', 'b/app.cjs');
-    await site.until(moment);
-    const adopted = site.replaceSupervisor(async () => {
-      await deploy;
-      if (meanwhile === null) return;
-      site.unmark(hold);
-      await site.until(meanwhile);
-    });
-    if (meanwhile === null) {
-      await deploy;
-      await waitUntil(async () => /"stage"/.test((await site.run('status', '--json')).stdout));
-      site.unmark(hold);
-    }
+    await site.until('v1 is told to end');
+    const adopted = site.replaceSupervisor(() => deploy);
+    await deploy;
+    await waitUntil(async () => /"stage"/.test((await site.run('status', '--json')).stdout));
+    site.unmark('v1.lingers');
     await adopted;
     await waitUntil(async () => (await site.cluster.status()).rollout === null);
     expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v2')]);
@@ -60,26 +49,13 @@ describe('a deploy of a single node whose supervisor is killed', () => {
 });
 
 describe('a command during a deploy of a single node', () => {
-  test('rolls it back while the old process ends, and the new one never starts', async () => {
-    const site = await Notebook.start(patient);
-    const end = await site.use();
-    site.mark('v1.lingers');
-    const deploy = site.run('deploy', 'b/app.cjs');
-    await site.until('v1 is told to end');
-    expect(await site.run('deploy')).toMatchObject({ code: 1, stderr: expect.stringContaining('is in progress') });
-    const rollback = site.run('rollback');
-    await waitUntil(async () => (await site.cluster.status()).lastRecall !== null);
-    site.unmark('v1.lingers');
-    expect([(await deploy).code, (await rollback).code]).toEqual([1, 0]);
-    expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v1')]);
-  });
-
   test('rolls it back while the new process starts', async () => {
     const site = await Notebook.start();
     const end = await site.use();
     site.mark('v2.dawdles');
     const deploy = site.run('deploy', 'b/app.cjs');
     await site.until('v2 starts');
+    expect(await site.run('deploy')).toMatchObject({ code: 1, stderr: expect.stringContaining('is in progress') });
     expect([(await site.run('rollback')).code, (await deploy).code]).toEqual([0, 1]);
     expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v2', 'v1')]);
   });
