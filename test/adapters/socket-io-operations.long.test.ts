@@ -6,6 +6,7 @@ import { io, type Socket } from 'socket.io-client';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
+import { killAll } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../apps/sessions/socket-io-operations.mjs', import.meta.url));
@@ -93,10 +94,11 @@ describe("Limpet's adapter for socket.io", () => {
     await waitUntil(() => cluster.output().includes("a listener of 'throw' has failed"));
     expect(cluster.events.filter(({ event }) => event === 'died')).toEqual([]);
 
-    await cluster.kill('n2', 'SIGSTOP');
+    const pid = await cluster.kill('n2', 'SIGSTOP');
     const asked = ['list', 'ask', 'peers'].map((name) => run(ada, { name, value: 'functions' }));
     await ada.socket.emitWithAck('node');
-    await cluster.kill('n2');
+    // The supervisor may have been first.
+    killAll([pid]);
     expect(await Promise.all(asked)).toEqual([[['ada']], ['ada {}'], ['n3']]);
   });
 

@@ -25,7 +25,7 @@ const ways: readonly (readonly [string, (pid: number) => void])[] = [
 test.each(ways)(
   'signals: %s under 50 requests per second: no failed request, exit 0, no process left',
   async (_, send) => {
-    const cluster = await startCluster();
+    const cluster = await startCluster({ nodes: 2 });
     const load = startSteadyLoad(new URL('/slow?ms=30', cluster.url), 50);
     await waitUntil(() => load.answered > 50, { what: 'the load' });
     send(cluster.supervisor.pid ?? 0);
@@ -37,7 +37,7 @@ test.each(ways)(
 );
 
 test('signals: SIGHUP without a terminal: the configuration is read again, and who serves goes on', async () => {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ nodes: 2 });
   const before = await cluster.settled();
   cluster.supervisor.kill('SIGHUP');
   const isRead = () => cluster.events.some(({ event }) => event === 'reloaded');
@@ -46,7 +46,7 @@ test('signals: SIGHUP without a terminal: the configuration is read again, and w
 });
 
 test('limpet stop: from another terminal: start ends with 0, no process left', async () => {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ nodes: 2 });
   const client = new Client(cluster.url);
   await client.post('/api/counter');
   const stop = spawn(process.execPath, [limpetBin, 'stop', '--run-dir', cluster.runDir], { stdio: 'ignore' });

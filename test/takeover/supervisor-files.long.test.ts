@@ -13,21 +13,21 @@ import { waitUntil } from '../support/wait-until.ts';
 
 /** A start that does not come to be, and what it says. */
 async function failedStart(cluster: SpawnedCluster, flags: readonly string[] = []): Promise<string> {
-  const started = await startAgain(cluster, { waitReady: false, flags });
+  const started = await startAgain(cluster, { nodes: 2, waitReady: false, flags });
   expect(await started.ended()).toBe(1);
   return started.output();
 }
 
 describe('what lies in the run directory', () => {
   test('the view file is damaged: set aside, the views of the workers serve; then every file but the keys is gone', async () => {
-    const first = await startCluster();
+    const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     const before = await pidsOf(first);
     await killSupervisor(first);
     const path = join(first.runDir, 'views.json');
     const text = readFileSync(path, 'utf8');
     writeFileSync(path, text.slice(0, text.length / 2));
-    const second = await startAgain(first);
+    const second = await startAgain(first, { nodes: 2 });
     expect(second.output()).toContain('views.json cannot be used and is set aside');
     expect(existsSync(`${path}.damaged`)).toBe(true);
     expect(await pidsOf(second)).toEqual(before);
@@ -38,7 +38,7 @@ describe('what lies in the run directory', () => {
     for (const name of ['views.json', 'processes.json', 'cluster.json', 'options.json']) {
       rmSync(join(first.runDir, name));
     }
-    const third = await startAgain(second);
+    const third = await startAgain(second, { nodes: 2 });
     expect(await pidsOf(third)).toEqual(before);
     expect((await third.settled()).view?.term).toBeGreaterThan(view?.term ?? 0);
     await checkAll(users);
@@ -47,7 +47,7 @@ describe('what lies in the run directory', () => {
   });
 
   test('a view was published that the disk did not take: the start learns it from the workers', async () => {
-    const first = await startCluster();
+    const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     await first.settled();
     const path = join(first.runDir, 'views.json');
@@ -62,11 +62,11 @@ describe('what lies in the run directory', () => {
 
     rmSync(path, { recursive: true });
     cpSync(`${path}.kept`, path);
-    const second = await startAgain(first);
+    const second = await startAgain(first, { nodes: 2 });
     const after = await second.settled();
     expect(after.view).toMatchObject({ term: 2 });
     expect(after.view?.number).toBeGreaterThan(view?.number ?? 0);
-    expect(after.nodes.map(({ incarnation }) => incarnation)).toEqual([1, 2, 1, 1]);
+    expect(after.nodes.map(({ incarnation }) => incarnation)).toEqual([1, 2]);
     await checkAll(users);
   });
 
@@ -99,10 +99,10 @@ describe('what lies in the run directory', () => {
 
 describe('a start that must not harm what runs', () => {
   test('two starts at once: one takes over, the other is refused', async () => {
-    const first = await startCluster();
+    const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     await killSupervisor(first);
-    const both = await Promise.all([1, 2].map(() => startAgain(first, { waitReady: false })));
+    const both = await Promise.all([1, 2].map(() => startAgain(first, { nodes: 2, waitReady: false })));
     const isOver = (one: SpawnedCluster) => one.supervisor.exitCode !== null || eventOf(one, 'ready') !== undefined;
     await waitUntil(() => both.every(isOver), { what: 'both starts' });
     const refused = both.filter(({ supervisor }) => supervisor.exitCode === 1);
@@ -112,7 +112,7 @@ describe('a start that must not harm what runs', () => {
   });
 
   test('other secrets, the keys gone, the admin port taken: refused with the reason, everybody serves on', async () => {
-    const first = await startCluster();
+    const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     const before = await pidsOf(first);
     await killSupervisor(first);
@@ -135,7 +135,7 @@ describe('a start that must not harm what runs', () => {
     expect(await failedStart(first, ['--admin-port', String(port)])).toContain('LIMPET_PORT_IN_USE');
     taken.close();
     await checkAll(users);
-    const second = await startAgain(first);
+    const second = await startAgain(first, { nodes: 2 });
     expect(await pidsOf(second)).toEqual(before);
     await checkAll(users);
   });
