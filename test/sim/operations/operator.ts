@@ -36,7 +36,12 @@ export class Operator {
 
   draw(supervisor: OperationsSupervisor): void {
     const { rng, settings } = this.#world;
-    this.run(supervisor, settings.staysSingle ? rng.weighted(ofOneNode) : rng.weighted(ofAny));
+    const name = settings.staysSingle ? rng.weighted(ofOneNode) : rng.weighted(ofAny);
+    // The status does not say which restart has stopped, and the next one clears that. A command that has not polled in between misses it.
+    const isUnread =
+      supervisor.status.abandonedRestart !== undefined &&
+      [...this.running].some(({ line }) => line.startsWith('limpet restart'));
+    if (!isUnread || !name.startsWith('restart')) this.run(supervisor, name);
   }
 
   run(supervisor: OperationsSupervisor, name: CommandName): void {

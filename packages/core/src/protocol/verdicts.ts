@@ -34,8 +34,10 @@ export interface CommandVerdict {
 
 export const verdicts = {
   drain: (node: string) => ({
-    isDone: ({ nodes, settled }) =>
-      settled && nodes.every(({ id, mode, pid }) => id !== node || (mode === 'drain' && pid === null)),
+    // No view settles while no node serves.
+    isDone: ({ nodes, settled, ring }) =>
+      (settled || ring.length === 0) &&
+      nodes.every(({ id, mode, pid }) => id !== node || (mode === 'drain' && pid === null)),
     failure: ({ nodes }) =>
       nodes.some(({ id, mode }) => id === node && mode === 'ready')
         ? `another command has cancelled the drain of ${node}`
@@ -93,8 +95,12 @@ export const verdicts = {
 
   /** `name`: the version that is restored. */
   rollback: (name: string) => ({
-    isDone: ({ versions, lastRecall, settled }) =>
-      settled && versions[0]?.name === name && versions.every((one) => one.name !== lastRecall?.version),
+    isDone: ({ versions, nodes, lastRecall, settled }) =>
+      settled &&
+      versions[0]?.name === name &&
+      versions.every((one) => one.name !== lastRecall?.version) &&
+      // Another version may have been rolled back since, while the nodes of this rollback still stop.
+      nodes.every(({ id }) => versions.some((one) => one.nodes.includes(id))),
     failure: (status) => (hasVersion(status, name) ? findFailedVersion(status, name) : explainRemoval(status, name)),
   }),
 
@@ -104,8 +110,11 @@ export const verdicts = {
     failure(status) {
       // The supervisor rolls back a version that does not start. A script may start the next as soon as this returns.
       if (!hasVersion(status, name)) return explainRemoval(status, name);
+      if (recallOf(status, name) !== null) return findStalledRollout(status);
+      // It cannot do that while another rollout runs.
+      if (status.rollout !== null && status.rollout.from !== name) return findFailedNode(status, nodes);
       const drained = status.nodes.flatMap(({ id, mode }) => (mode === 'drain' && nodes.includes(id) ? id : []));
-      return recallOf(status, name) === null ? findFailedNode(status, drained) : null;
+      return findFailedNode(status, drained);
     },
   }),
 

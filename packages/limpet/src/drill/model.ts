@@ -24,14 +24,14 @@ export type Operation =
   /** Ends the session for ever. */
   | { readonly kind: 'logout' };
 
-export interface OperationEffect {
+export interface SessionEffect {
   readonly after: ModelState;
   /** The session after the operation; for `logout`, the session before it. */
   readonly shown: ModelState;
 }
 
 /** The whole specification: a session is a register with these operations, each of them atomic. */
-export function applyOperation(state: ModelState, operation: Operation): OperationEffect {
+export function applyOperation(state: ModelState, operation: Operation): SessionEffect {
   switch (operation.kind) {
     case 'login':
       return show({ user: operation.user, counter: 0, list: [] });
@@ -48,7 +48,7 @@ export function applyOperation(state: ModelState, operation: Operation): Operati
   }
 }
 
-const show = (state: ModelState): OperationEffect => ({ after: state, shown: state });
+const show = (state: ModelState): SessionEffect => ({ after: state, shown: state });
 
 /** Equal texts mean equal sessions. */
 export const formatState = (state: ModelState): string =>

@@ -65,7 +65,7 @@ export function markFormerServers(cluster: ClusterContext, worker: WorkerProcess
 function adviseOnFormerServers({ workers }: ClusterContext): string | null {
   const former = workers.all.filter(({ server, state }) => server === 'former' && !state.leaving);
   if (former.length === 0) return null;
-  return `the app has closed or replaced its server in one node, but not in ${namesOf(former)}. If it has finished its setup, users still get the setup page there, and could send it again. In that case, run limpet restart --rolling now`;
+  return `the app has closed or replaced its server in one node, but not in ${namesOf(former)}. If it has finished its setup, users still get the setup page there, and could send it again. In that case, run limpet restart now`;
 }
 
 const namesOf = (workers: readonly WorkerProcess[]): string => workers.map(({ slot }) => slot.id).join(', ');

@@ -12,14 +12,14 @@ import type {
 import type { AppProgram, AppVersion, DesiredState } from '../../base/desired-state.ts';
 import type { ClusterEvent, Reason } from '../../base/events.ts';
 import type { ReadyOptions } from './failed-starts.ts';
-import type { NodeSlot, ReadyCheck, WorkerState } from './nodes.ts';
+import type { NodeSlot, StartCheck, WorkerState } from './nodes.ts';
 
 /** A reload changes this object in place, so its values must not be cached. */
-export type OperationOptions = ReadyOptions &
+export type OperationConfig = ReadyOptions &
   Pick<Config, 'drainMs' | 'deadlineMs' | 'envFile' | 'startTogether' | 'watch'>;
 
 export interface OperationSettings {
-  readonly options: OperationOptions;
+  readonly options: OperationConfig;
   readonly copies: number;
   readonly keyId: number;
   readonly hasSessionLog: boolean;
@@ -117,7 +117,7 @@ export type WorkerEvent = { readonly worker: WorkerState } & (
   /** It takes no more requests, and has held the last ones back for `heldMs`. */
   | { readonly kind: 'refusing'; readonly heldMs: number }
   /** The reply to `inspect`. */
-  | { readonly kind: 'inspected'; readonly check: ReadyCheck; readonly isLauncher: boolean }
+  | { readonly kind: 'inspected'; readonly check: StartCheck; readonly isLauncher: boolean }
   /** Its app has put itself into the background, and would do so again. */
   | { readonly kind: 'hopeless' }
   /** The kernel has confirmed its end. Null: it has ended as it was told to. `ended` follows when the view without it is published. */
@@ -173,7 +173,7 @@ export type OperationEffect =
   /** Send the worker its `NODE_APP_INSTANCE`. */
   | { readonly kind: 'instance'; readonly worker: WorkerState; readonly number: number }
   /** Find out whether a child process of the worker has the public port. */
-  | { readonly kind: 'inspect'; readonly worker: WorkerState; readonly check: ReadyCheck }
+  | { readonly kind: 'inspect'; readonly worker: WorkerState; readonly check: StartCheck }
   | { readonly kind: 'accepted' | 'kill-if-hung'; readonly worker: WorkerState }
   /** `why`: the failure to show for it. */
   | {

@@ -116,3 +116,10 @@ test("keeps a kept version beyond its time while the main version's nodes are dr
   settle();
   expect([desired.main.name, state.ring]).toEqual(['v2', [nodeIdAt(1)]]);
 });
+
+test('names the command that takes back a deploy of several nodes', () => {
+  const { step } = start(2);
+  step({ kind: 'deploy', version, times: { overMs: 1_000, isOverDefault: false, keepMs: 0 } });
+  const error = { message: expect.stringContaining('limpet canary recall v2') };
+  expect(step({ kind: 'rollback' })).toMatchObject([{ kind: 'refused', error }]);
+});

@@ -34,7 +34,7 @@ export class NodeSlot {
 export const failsToStart = ({ givenUp, failedStarts }: NodeSlot): boolean => givenUp || failedStarts.isFinal;
 
 /** The next look at a worker that is not ready. `spentMs`: the part of the ready timeout that is over by then. */
-export interface ReadyCheck {
+export interface StartCheck {
   readonly atMs: number;
   readonly spentMs: number;
 }
@@ -45,7 +45,7 @@ export class WorkerState {
   readonly incarnation: number;
   readonly startedAt: number;
   /** Null once the worker is ready, or has had its time. */
-  check: ReadyCheck | null = null;
+  check: StartCheck | null = null;
   /** When its ready timeout or, once that is over, its grace ends. */
   dueAt = 0;
   overdue: OverdueStart | null = null;

@@ -4,6 +4,7 @@ import { badCommand, ownReason, type Reason } from '../../base/events.ts';
 import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf, settlePins } from './kept-versions.ts';
 import { isPlacementPublished } from './members.ts';
 import type { NodeSlot } from './nodes.ts';
+import { isOneStep } from './rollout.ts';
 import { recallChangeover } from './rollout-changeover.ts';
 import { rollBack } from './rollout-move.ts';
 import {
@@ -108,6 +109,10 @@ export function rollBackDeploy(step: OperationStep): string {
   const { rollout } = step.desired.now;
   const restored = rollout && (recallStopFirst(step, rollout.to) ?? recallChangeover(step, rollout.to));
   if (restored !== null) return restored;
+  if (rollout !== null && !isOneStep(rollout) && rollout.to !== step.desired.main.name)
+    throw badCommand(
+      `a rollout from ${rollout.from} to ${rollout.to} is in progress: to go back, run limpet canary recall ${rollout.to}`,
+    );
   if (rollout?.kind !== 'switch' || rollout.to !== step.desired.main.name) assertNoRollout(step);
   return restoreKept(step, ownReason('as requested'));
 }

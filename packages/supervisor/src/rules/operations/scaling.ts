@@ -18,10 +18,11 @@ export function drainNode(step: OperationStep, name: string): void {
   const { desired } = step;
   const slot = step.state.slotOf(name);
   if (!desired.wants(slot.id)) return;
-  if (!leaveRing(step, slot.id)) throw new LimpetError('LIMPET_LAST_NODE', { node: slot.id });
+  // A node that is being removed may still serve, but not for long.
+  const hasOther = nodesOf(desired.now).some((node) => node !== slot.id && desired.wants(node));
+  if (!hasOther || !leaveRing(step, slot.id)) throw new LimpetError('LIMPET_LAST_NODE', { node: slot.id });
   desired.change({ drained: [...desired.now.drained, slot.id] });
-  if (slot.worker !== null) slot.worker.isRestarting = false;
-  dismissIfUnready(step, slot);
+  releaseNode(step, slot);
   report(step, slot.id, 'drain', `${slot.id} is being drained`);
   advanceRestarts(step);
 }
@@ -36,19 +37,24 @@ export function undrainNode(step: OperationStep, name: string): void {
   queueStart(step, slot);
 }
 
-/** A worker that is being replaced goes on leaving, and `onNodeDown` lets its successor in. */
+/** A worker without a server goes on leaving, and `onNodeDown` lets its successor in. */
 function returnToRing(step: OperationStep, node: NodeId): void {
-  const worker = step.state.findSlot(node)?.worker;
-  if (!worker?.isRestarting && !worker?.hasClosedServer) stepMembership(step, { kind: 'undrain', node });
+  if (step.state.findSlot(node)?.worker?.hasClosedServer) leaveRing(step, node);
+  else stepMembership(step, { kind: 'undrain', node });
 }
 
-/** A node without a ready worker has nothing to hand over, so it need not wait for `Membership`. */
-function dismissIfUnready(step: OperationStep, slot: NodeSlot): void {
-  if (slot.worker === null) {
+/** Call for a node that is no longer wanted. Without a ready worker it has nothing to hand over, so it need not wait for `Membership`. */
+function releaseNode(step: OperationStep, slot: NodeSlot): void {
+  const { worker } = slot;
+  if (worker === null) {
     slot.nextStart = null;
     slot.isQueued = false;
     onNodeDown(step, slot, null);
-  } else if (slot.worker.readyAt === null) dismissWorker(step, slot.worker, 0);
+    return;
+  }
+  // If the node is wanted again, its restart begins anew.
+  worker.isRestarting = false;
+  if (worker.readyAt === null) dismissWorker(step, worker, 0);
 }
 
 /** `count`: the number of nodes of the main version. */
@@ -82,7 +88,7 @@ export function setNodes(step: OperationStep, change: Pick<DesiredState, 'versio
   // After a takeover, an earlier node of that name may count as drained.
   for (const node of added) returnToRing(step, node);
   for (const node of nodes) if (desired.wants(node)) queueStart(step, addNode(step, node));
-  for (const slot of state.slots.filter(({ id }) => !nodes.includes(id))) dismissIfUnready(step, slot);
+  for (const slot of state.slots.filter(({ id }) => !nodes.includes(id))) releaseNode(step, slot);
 }
 
 /** A node with weight 2 gets twice as many users as one with 1. */

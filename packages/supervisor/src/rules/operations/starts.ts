@@ -4,7 +4,7 @@ import { ownReason } from '../../base/events.ts';
 import type { WorkerEnding } from './events.ts';
 import { describeOverdue, describeOverdueEnd, planOverdueStart } from './failed-starts.ts';
 import { stepMembership } from './members.ts';
-import { decideRuns, NodeSlot, type ReadyCheck, WorkerState } from './nodes.ts';
+import { decideRuns, NodeSlot, type StartCheck, WorkerState } from './nodes.ts';
 import { announceNewCode, type OperationState, type OperationStep, warn } from './state.ts';
 
 // When a worker starts, how long it may take, and what follows if it fails.
@@ -198,7 +198,7 @@ function awaitReady({ options: { readyTimeoutMs }, nowMs }: OperationStep, worke
   worker.check = { atMs: nowMs + stepMs, spentMs: spentMs + stepMs };
 }
 
-function checkStart(step: OperationStep, worker: WorkerState, check: ReadyCheck): void {
+function checkStart(step: OperationStep, worker: WorkerState, check: StartCheck): void {
   worker.check = null;
   if (worker.overdue !== null) {
     worker.overdue.outcome = 'killed';
@@ -212,7 +212,7 @@ function checkStart(step: OperationStep, worker: WorkerState, check: ReadyCheck)
 }
 
 /** Ends a worker that is not ready in time. */
-export function goOnWaiting(step: OperationStep, worker: WorkerState, { atMs, spentMs }: ReadyCheck): void {
+export function goOnWaiting(step: OperationStep, worker: WorkerState, { atMs, spentMs }: StartCheck): void {
   const lateMs = step.nowMs - atMs;
   if (spentMs < step.options.readyTimeoutMs) awaitReady(step, worker, spentMs);
   // If the supervisor itself was paused, the worker's messages may be unread, and the worker may have been paused too.

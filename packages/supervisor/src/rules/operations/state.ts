@@ -1,7 +1,7 @@
 import type { Membership, NodeId, PlacementOverride, View, ViewNumber } from '@limpet/core';
 import { type ChangeoverRollout, Desired, type DesiredState, nodesOf } from '../../base/desired-state.ts';
 import { type OperationChange, type Reason, unknownNode } from '../../base/events.ts';
-import type { OperationEffect, OperationFacts, OperationOptions, OperationSettings } from './events.ts';
+import type { OperationConfig, OperationEffect, OperationFacts, OperationSettings } from './events.ts';
 import { NodeSlot, type WorkerState } from './nodes.ts';
 
 /** A version that was rolled back. */
@@ -98,7 +98,7 @@ export class OperationState {
 export interface OperationStep {
   readonly settings: OperationSettings;
   /** Those of `settings`. */
-  readonly options: OperationOptions;
+  readonly options: OperationConfig;
   readonly state: OperationState;
   /** That of `state`. */
   readonly desired: Desired;
