@@ -49,21 +49,6 @@ export class Visitor {
       this.#connections.push(await greet('page'));
   }
 
-  /** Sends a query on the first connection, and resolves when it runs. The returned function lets it end. */
-  async occupy(): Promise<() => Promise<void>> {
-    const { id, incoming } = this.#send(
-      this.#connections[0] as ClientConnection,
-      `${this.plan.name}-occupied`,
-      'GET',
-      'query',
-    );
-    await this.site.sees(id, 'body');
-    return () => {
-      this.site.open(id);
-      return this.site.until(() => incoming.state === 'whole', `the response to ${id}`);
-    };
-  }
-
   /** One on which nothing is under way, or the only one of HTTP/2. */
   async nextConnection(): Promise<ClientConnection> {
     const at = this.site.protocol === 'HTTP/2' ? 0 : this.#used++;

@@ -128,9 +128,6 @@ class Stage {
   async #batch(itemMs: number, crowd: readonly Visitor[], act: () => Promise<unknown>): Promise<void> {
     const site = this.#site;
     const batch = `batch${this.#batches++}`;
-    // A worker accepts one connection in each turn. Node alone has accepted the crowd's, so the balancer gets as many.
-    const releases = await Promise.all(crowd.map((user) => user.occupy()));
-    await Promise.all(releases.map((release) => release()));
     site.open(batch);
     await site.sees(`${batch}-0`, 'blocks');
     let isOver = false;
