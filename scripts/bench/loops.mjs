@@ -14,7 +14,6 @@ const loops = {
   'newest-first': ['next(isOverloaded, nowMs) {', '$& isOverloaded = false;'],
   'spare-capacity': ['measureSpare(nowMs) {', '$& return 2;'],
   'slow-start': [/begin(Join|Shift)\(before, view, (node, )?nowMs\) \{/g, '$& return view;'],
-  'yielding-load': ['function yieldWhileLoading(totalMs) {', '$& return () => {};'],
   'yielding-takeover': ['const yields = ', '$& false && '],
   niceness: ['function lowerHelperPriority(hiddenFlags = []) {', '$& return;'],
 };

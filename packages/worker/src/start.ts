@@ -48,7 +48,6 @@ import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { hideInstanceFromConfig } from './process/node-config.ts';
 import { findMissingInternals } from './process/node-internals.ts';
 import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
-import { yieldWhileLoading } from './process/yield-processor.ts';
 import { startReports } from './reports.ts';
 import { standByOnRequest } from './standby.ts';
 import { GracefulStop } from './stop.ts';
@@ -90,7 +89,6 @@ interface WorkerWithStore extends ConnectedWorker {
 /** What is set when the app begins to load, and needed when it is ready. */
 interface AppStart {
   instance: number;
-  stopYielding(): void;
 }
 
 /** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
@@ -109,7 +107,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
   stopWhenTold(worker, admission, peers);
   answerSessionQuestions(worker, readsOwnCookie);
-  const start: AppStart = { instance: 0, stopYielding: () => {} };
+  const start: AppStart = { instance: 0 };
   const notes = new PortNotices();
   const { readiness, earlySocket } = reportReadiness(worker, start, notes, () => listener.askedPort);
   const ownPorts = shareOtherPorts(run, (text) => {
@@ -316,7 +314,6 @@ function reportReadiness(
   const readiness = new Readiness(welcome.waitReady, () => {
     earlySocket?.close();
     findEsModules();
-    start.stopYielding();
     flushCompileCache();
     readsInstance ??= appMentions(/NODE_APP_INSTANCE/);
     startMemoryBytes ??= process.memoryUsage.rss();
@@ -439,10 +436,9 @@ function renewSocketsWhenTold(
 async function awaitTurnToLoad(control: ControlClient, start: AppStart): Promise<void> {
   // The control link is unreferenced, so without a timer the waiting process would exit.
   const alive = setInterval(() => {}, 60_000);
-  const yieldMs = await control.mayRun;
+  await control.mayRun;
   clearInterval(alive);
   start.instance = Number(process.env.NODE_APP_INSTANCE);
-  if (yieldMs > 0) start.stopYielding = yieldWhileLoading(yieldMs);
 }
 
 /** Goes to the node's output, next to the app's own line about its port. */

@@ -134,7 +134,6 @@ export class OperationsSupervisor {
       fileOf: ({ folder = 'app' }) => `${folder}/app.js`,
       versions: { of: (name) => ({ requests: serving(name).length, errors: 0 }), failureOf, doubtOf: failureOf },
       capacity: {
-        isBusy: settings.isBusy,
         isCalm: true,
         measureSpare: () => 1,
         allowsStart: (_, sinceMs) => !settings.isBusy || nowMs - sinceMs >= 1_000,

@@ -194,11 +194,7 @@ export type FromSupervisor =
   /** To a worker: its sockets were deleted and their folder has been made again; listen on new ones. */
   | { readonly kind: 'renew-sockets' }
   /** To a worker with `awaitsRun`: run the app's code. */
-  | {
-      readonly kind: 'run';
-      /** Other nodes serve its users, so the worker may pause its start for this long in all, to leave the processors to them. */
-      readonly yieldMs?: number;
-    }
+  | { readonly kind: 'run' }
   /** To a worker: list its `count` largest sessions; answered by `heaviest`. */
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly count: number }
   /** To a worker: name a module of the app that has changed on disk since the worker started; answered by `changed-module`. */

@@ -147,9 +147,7 @@ export async function restartAll(tour: Tour): Promise<void> {
   await output.chapter('A new version of everything');
   const before = await customer.balance();
   output.say('All four processes are replaced, one after the other: limpet restart');
-  const { done, polls, others } = await underLoad(tour, () =>
-    bank.command<{ readonly ms: number }>('restart'),
-  );
+  const { done, polls, others } = await underLoad(tour, () => bank.command<{ readonly ms: number }>('restart'));
   output.figure('four new processes', time(done.ms));
   reportCustomer(tour, polls, before);
   reportOthers(tour, others, false);

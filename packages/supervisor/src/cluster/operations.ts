@@ -135,7 +135,7 @@ function performOnWorker(
   const { running, incarnation } = worker;
   switch (effect.kind) {
     case 'run':
-      control.send(running.entry, { kind: 'run', yieldMs: effect.yieldMs });
+      control.send(running.entry, { kind: 'run' });
       break;
     case 'instance':
       control.send(running.entry, { kind: 'instance', number: effect.number });

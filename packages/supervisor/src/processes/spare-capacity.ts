@@ -83,10 +83,6 @@ export class SpareCapacity {
     this.#loads.delete(name);
   }
 
-  get isBusy(): boolean {
-    return this.#isBusy;
-  }
-
   #sum(pick: (load: ProcessLoad) => number): number {
     return [...this.#loads.values()].reduce((sum, load) => sum + pick(load), 0);
   }

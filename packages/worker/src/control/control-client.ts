@@ -20,8 +20,8 @@ export interface ControlClient {
   send(message: ToSupervisor): boolean;
   /** Calls the listener at every later welcome, because a restarted supervisor has not seen earlier messages. */
   onWelcome(listener: () => void): void;
-  /** Resolves when the app's code may run, with the `yieldMs` of that message. */
-  readonly mayRun: Promise<number>;
+  /** Resolves when the app's code may run. */
+  readonly mayRun: Promise<void>;
   /** Receives all messages except the handshake, `views`, `run` and `instance`. */
   onMessage(listener: (message: FromSupervisor) => void): void;
 }
@@ -35,13 +35,13 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, onOrphaned:
     const listeners: ((message: FromSupervisor) => void)[] = [];
     const welcomed: (() => void)[] = [];
     let isWelcomed = false;
-    let letRun: (yieldMs: number) => void = () => {};
-    const mayRun = new Promise<number>((allow) => {
+    let letRun: () => void = () => {};
+    const mayRun = new Promise<void>((allow) => {
       letRun = allow;
     });
     const onWelcome = (welcome: Welcome): void => {
       isWelcomed = true;
-      if (welcome.awaitsRun !== true) letRun(0);
+      if (welcome.awaitsRun !== true) letRun();
       resolve({
         welcome,
         get connected() {
@@ -61,7 +61,7 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, onOrphaned:
       sockets: run.sockets,
       seen: () => views.current,
       onMessage(message) {
-        if (message.kind === 'run') letRun(message.yieldMs ?? 0);
+        if (message.kind === 'run') letRun();
         else if (message.kind === 'instance') process.env.NODE_APP_INSTANCE = String(message.number);
         else if (message.kind === 'welcome') onWelcome(message as Welcome);
         else if (message.kind === 'views') views.apply(message.views, message.deaths);

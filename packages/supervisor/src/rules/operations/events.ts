@@ -51,7 +51,6 @@ export interface OperationFacts {
     doubtOf(version: AppVersion): string | null;
   };
   readonly capacity: {
-    readonly isBusy: boolean;
     readonly isCalm: boolean;
     measureSpare(nowMs: number): number;
     allowsStart(cause: 'death' | 'queued', sinceMs: number, nowMs: number): boolean;
@@ -168,8 +167,8 @@ export type OperationEffect =
   | { readonly kind: 'all-failed'; readonly reason: string }
   /** Start the worker's process. `ended` reports a failure. */
   | { readonly kind: 'launch'; readonly worker: WorkerState; readonly version: AppVersion }
-  /** Let the worker run the app's code. It may prolong its start by `yieldMs`, in favour of those that serve. */
-  | { readonly kind: 'run'; readonly worker: WorkerState; readonly yieldMs: number }
+  /** Let the worker run the app's code. */
+  | { readonly kind: 'run'; readonly worker: WorkerState }
   /** Send the worker its `NODE_APP_INSTANCE`. */
   | { readonly kind: 'instance'; readonly worker: WorkerState; readonly number: number }
   /** Find out whether a child process of the worker has the public port. */

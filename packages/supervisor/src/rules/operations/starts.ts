@@ -15,8 +15,6 @@ const takeOverMs = 60;
 const startStepMs = 2_000;
 /** How often a start that waits for room looks again. */
 const roomCheckMs = 200;
-/** The most by which a worker that starts beside the workers of a busy cluster may prolong its start. */
-const yieldMsMax = 15_000;
 
 /** The slot of the node, a new one if there is none. Nothing is started yet. `versionSlot`: of the version that an inherited node runs. */
 export function addNode({ state, desired, effects }: OperationStep, node: NodeId, versionSlot?: number): NodeSlot {
@@ -98,7 +96,7 @@ export function inheritWorker(step: OperationStep, node: NodeId, incarnation: nu
 
 /** Lets the next workers run the app's code, and starts the next nodes. Call when a worker has connected, become ready or ended. */
 export function advanceStarts(step: OperationStep): void {
-  const { state, options, facts } = step;
+  const { state, options } = step;
   for (const worker of decideRuns(state.workers, options.startTogether)) {
     const first = state.overdueFirsts.get(worker.slot.version.name)?.overdue;
     if (first) {
@@ -111,9 +109,7 @@ export function advanceStarts(step: OperationStep): void {
     if (worker.slot.restarts.starts === 1) worker.slot.restarts.firstStartAt = step.nowMs;
     // The app may read its number as soon as it runs.
     sendInstanceNumbers(step);
-    const mayYield = facts.capacity.isBusy && hasReadyWorker(state);
-    const yieldMs = mayYield ? Math.min(yieldMsMax, options.readyTimeoutMs / 4) : 0;
-    step.effects.push({ kind: 'run', worker, yieldMs });
+    step.effects.push({ kind: 'run', worker });
   }
   startQueued(step);
 }
