@@ -174,7 +174,9 @@ test("starts a session's writes in their order when it moves while its node is b
   for (const name of names.slice(0, 4)) await save(name);
   const { view } = await pair.status();
   const draining = runLimpet(['drain', node, '--run-dir', pair.runDir], { folder: pair.folder });
-  await waitUntil(async () => (await pair.status()).view.number > view.number, { what: 'the view without the node' });
+  await waitUntil(async () => (await pair.status()).view?.number !== view?.number, {
+    what: 'the view without the node',
+  });
   for (const name of names.slice(4)) await save(name);
   await unblock();
   expect((await draining).code).toBe(0);

@@ -274,7 +274,7 @@ export class NodeRouter implements Router {
   async #awaitEarlier(): Promise<FinalResult | null> {
     await this.#awaitStart();
     for (let earlier = this.#findStranded(); earlier !== null; earlier = this.#findStranded())
-      await this.#request.waitFor(earlier.nextChange());
+      await this.#request.waitFor(new Promise<void>((wake) => earlier.onNextChange(wake)));
     return this.#chooseNode();
   }
 

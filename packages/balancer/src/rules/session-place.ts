@@ -38,11 +38,9 @@ export class SessionPlace<Target> {
     this.#wake();
   }
 
-  /** Resolves at the next `moveTo` or `pass`. Only the next request of the session may wait for it. */
-  nextChange(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wakeNext = resolve;
-    });
+  /** Calls `wake` once, at the next `moveTo` or `pass`. Only the next request of the session may wait for that. */
+  onNextChange(wake: () => void): void {
+    this.#wakeNext = wake;
   }
 
   #wake(): void {

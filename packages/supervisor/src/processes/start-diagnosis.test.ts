@@ -14,8 +14,8 @@ test.each([
 test.each([
   ['Error: listen EADDRINUSE: address already in use :::9464', 'a child process or a preload'],
   ['SyntaxError: TypeScript enum is not supported in strip-only mode', '--import tsx'],
-  [`Error: Cannot find module '${join(import.meta.dirname, 'slot')}' imported from /app/app.ts`, '--import tsx'],
-  [`Error: Cannot find module '${join(import.meta.dirname, 'slot.js')}' imported from /app/app.ts`, '--import tsx'],
+  [`Error: Cannot find module '${join(import.meta.dirname, 'workers')}' imported from /app/app.ts`, '--import tsx'],
+  [`Error: Cannot find module '${join(import.meta.dirname, 'workers.js')}' imported from /app/app.ts`, '--import tsx'],
   [`Error: Directory import '${join(import.meta.dirname, '..')}' is not supported imported from /app/app.ts`, 'tsx'],
 ])('has a remedy for known error %#', (error, remedy) => {
   expect(findRemedy(error)).toContain(remedy);
