@@ -324,11 +324,11 @@ export class NodeRouter implements Router {
   }
 
   /**
-   * Where the earlier request has gone, if the session has moved since. It may lie there unread, so the first attempt goes the same way: that
-   * worker runs both, or refuses both in their order.
+   * Where the earlier request has gone, if the session has moved since. It may lie there unread, so this one goes the same way until an
+   * attempt has failed: that worker runs both, or refuses both in their order.
    */
   #findFormerPrimary(primary: Member): Destination | null {
-    const former = this.#view === null ? (this.#place?.earlier?.target ?? null) : null;
+    const former = this.#retryDelay === null ? (this.#place?.earlier?.target ?? null) : null;
     return former !== null && former.member.id !== primary.id && this.#context.cluster.isListed(former.member)
       ? former
       : null;
