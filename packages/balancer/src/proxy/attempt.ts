@@ -11,7 +11,7 @@ import { Upload } from '../http/request-body.ts';
 import type { OutgoingHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { bufferedBytesMax, handshakeTimeoutMs, interimMax, unreadMs } from '../limits/limits.ts';
-import type { ExchangeController, ResponseHandler } from '../upstream/connection-pool.ts';
+import type { ExchangeController, OrderLine, ResponseHandler } from '../upstream/connection-pool.ts';
 import { ConnectionPool, timeoutError, unreadError } from '../upstream/connection-pool.ts';
 import type { UpstreamConnections } from '../upstream/upstream-connections.ts';
 import type { ProxyRequest } from './request.ts';
@@ -40,6 +40,8 @@ const headTooLarge = 'its head is larger than --max-response-header-bytes allows
 export class Attempt implements ResponseHandler, DownstreamListener {
   /** Index in `UpstreamConnections.attempts`. */
   at = 0;
+  /** Null for an external upstream. */
+  protected order: OrderLine | null = null;
   readonly #request: ProxyRequest;
   readonly #upstream: UpstreamConnections;
   readonly #down: Downstream;
@@ -82,6 +84,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
         head,
         requestId: endpoint.isExternal ? null : request.idBytes,
         lastLines,
+        order: this.order,
         body: body.kind === 'whole' ? body.bytes : this.#beginUpload(body, limitMs),
         timeoutMs: body.kind === 'whole' ? limitMs : 0,
         handler: this,

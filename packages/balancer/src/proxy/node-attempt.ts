@@ -1,7 +1,7 @@
 import { isIdempotent } from '@limpet/core';
 import { runGuarded } from '../connection/exceptions.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { ConnectionPool, type ExchangeController } from '../upstream/connection-pool.ts';
+import { ConnectionPool, type ExchangeController, type OrderLine } from '../upstream/connection-pool.ts';
 import { type QueuedAttempt, QueueTicket, type TurnAwayReason } from '../upstream/node-queue.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt, responseLimitMs } from './attempt.ts';
@@ -37,15 +37,15 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
     this.#node.attempts.enter(this);
   }
 
-  begin(waitedMs: number, orderLine: string): void {
+  begin(waitedMs: number, order: OrderLine): void {
     const request = this.#request;
     request.attempts.countQueued(waitedMs);
     if (request.attempts.prior !== null) request.chargeWait(waitedMs);
-    const lastLines = this.#lastLines + orderLine;
+    this.order = order;
     if (this.#ticket.hasWaited) {
       this.#node.attempts.leave(this);
-      runGuarded(this, () => this.send(request.head, lastLines));
-    } else this.send(request.head, lastLines);
+      runGuarded(this, () => this.send(request.head, this.#lastLines));
+    } else this.send(request.head, this.#lastLines);
   }
 
   turnAway(why: TurnAwayReason): void {
@@ -53,10 +53,9 @@ export class NodeAttempt extends Attempt implements QueuedAttempt {
   }
 
   override started(controller: ExchangeController): void {
-    const markWritten = (): void => this.#node.queue.markWritten(this.#ticket);
     // undici writes the head of a streamed body only with its first piece, later in this turn.
-    if (this.#request.body.kind === 'long') setImmediate(markWritten);
-    else markWritten();
+    if (this.#request.body.kind === 'long') setImmediate(() => this.#node.queue.markWritten(this.#ticket));
+    else this.#node.queue.markWritten(this.#ticket);
     super.started(controller);
   }
 

@@ -21,7 +21,6 @@ import {
   versionSlotOfMember,
 } from '@limpet/core';
 import type { BodyChunk } from '../connection/bytes.ts';
-import { clientAddressOf } from '../http/forwarded.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import {
   type CrashQuarantine,
@@ -187,7 +186,7 @@ export class NodeRouter implements Router {
   release(): void {
     if (this.#upstream !== null) this.#upstream.inFlight -= 1;
     this.#upstream = null;
-    if (this.#write !== null) this.#context.latestWrites.end(clientAddressOf(this.#request.head), this.#write);
+    if (this.#write !== null) this.#context.latestWrites.end(this.#address, this.#write);
     this.#write = null;
   }
 
@@ -243,6 +242,10 @@ export class NodeRouter implements Router {
 
   get #standing(): SuspectStatus {
     return this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
+  }
+
+  get #address(): string {
+    return this.#request.cache.addressOf(this.#request.head);
   }
 
   get #route(): string {
@@ -318,7 +321,7 @@ export class NodeRouter implements Router {
     this.chosen = member.id;
     if (session === null && !isSafe(head.method)) {
       this.#write = { node: member.id, sinceMs: performance.now() };
-      this.#context.latestWrites.begin(clientAddressOf(head), this.#write);
+      this.#context.latestWrites.begin(this.#address, this.#write);
     }
     return null;
   }
@@ -356,7 +359,7 @@ export class NodeRouter implements Router {
   #findEarlierWrite(table: RoutingTable): Member | null {
     const { head, assignment } = this.#request;
     if (isSafe(head.method)) return null;
-    const node = this.#context.latestWrites.nodeToFollow(clientAddressOf(head), performance.now());
+    const node = this.#context.latestWrites.nodeToFollow(this.#address, performance.now());
     const mayFollow =
       node !== null && node !== this.#avoid && openTo(table, assignment?.versionSlot ?? null).includes(node);
     return mayFollow ? (table.view.members[node] ?? null) : null;

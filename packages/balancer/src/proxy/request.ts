@@ -16,6 +16,7 @@ import { hasHungUp } from '../connection/closing.ts';
 import { exceptions } from '../connection/exceptions.ts';
 import type { Downstream } from '../http/downstream.ts';
 import { sendInPieces, sendPage } from '../http/downstream.ts';
+import { clientAddressOf } from '../http/forwarded.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestBody } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
@@ -452,6 +453,14 @@ export class ConnectionCache {
   #routed: SessionId | null = null;
   #primary: Member | null = null;
   #internal: InternalLines | null = null;
+  #client = '';
+  #address = '';
+
+  addressOf(head: RequestHead): string {
+    if (head.client !== this.#client) this.#address = clientAddressOf(head);
+    this.#client = head.client;
+    return this.#address;
+  }
 
   /** The session ids in the request whose signature is valid. */
   sessionsOf(

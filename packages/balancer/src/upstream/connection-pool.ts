@@ -33,6 +33,12 @@ export interface UpstreamClient {
   send(request: OutgoingRequest): void;
 }
 
+/** The header line that tells a worker a request's place. It stays in parts, because a string for each request would be garbage. */
+export interface OrderLine {
+  readonly prefix: string;
+  readonly number: number;
+}
+
 /** A request as it is written, and the handler of its response. */
 export interface OutgoingRequest {
   readonly head: OutgoingHead;
@@ -40,6 +46,8 @@ export interface OutgoingRequest {
   readonly requestId: ByteRange | null;
   /** The lines after the request id, each with its CRLF. */
   readonly lastLines: string;
+  /** Follows those lines. */
+  readonly order?: OrderLine | null;
   readonly body: Buffer | Upload;
   /** For the response head; 0: none. */
   readonly timeoutMs: number;
@@ -547,7 +555,7 @@ const beforeLength = encode('content-length: ');
 /** Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them. */
 function writeRequestHead(
   message: MessageBuffer,
-  { head, requestId, lastLines }: OutgoingRequest,
+  { head, requestId, lastLines, order }: OutgoingRequest,
   bodyBytes: number,
 ): void {
   message.text(head.method).text(' ');
@@ -557,12 +565,17 @@ function writeRequestHead(
   head.lines.writeTo(message);
   if (requestId !== null) message.bytes(beforeId).range(requestId).text('\r\n');
   message.text(lastLines);
+  if (order) message.text(order.prefix).number(order.number).text('\r\n');
   if (bodyBytes > 0 || expectsBody(head.method)) message.bytes(beforeLength).number(bodyBytes).text('\r\n');
   message.text('\r\n');
 }
 
 /** The head as the libraries take it: alternating name and value. `more`: lines to add before the internal ones, which come last. */
-export function headerListOf({ head, requestId, lastLines }: OutgoingRequest, more: readonly string[]): string[] {
+export function headerListOf(
+  { head, requestId, lastLines, order }: OutgoingRequest,
+  more: readonly string[],
+): string[] {
   const id = requestId === null ? [] : [internalHeaders.request, requestId.text];
-  return ['Host', head.host, ...head.lines.list, ...more, ...id, ...splitLines(lastLines)];
+  const last = order ? `${lastLines}${order.prefix}${order.number}\r\n` : lastLines;
+  return ['Host', head.host, ...head.lines.list, ...more, ...id, ...splitLines(last)];
 }

@@ -9,15 +9,15 @@ import { SendRate } from '../rules/send-rate.ts';
 import { type Batch, SendWindow, windowSizeMax } from '../rules/send-window.ts';
 import { type Arrival, Waiter, WaitingLine } from '../rules/waiting-line.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
-import { type ConnectionPool, connectOptionsOf, type Endpoint } from './connection-pool.ts';
+import { type ConnectionPool, connectOptionsOf, type Endpoint, type OrderLine } from './connection-pool.ts';
 
 /** `late`: it has waited for its whole timeout. `closed`: the node gets no more requests. `dropped`: its client has left in an overload. */
 export type TurnAwayReason = 'late' | 'closed' | 'dropped';
 
 /** An attempt, as the queue sees it. The queue calls at most one of these methods, and neither may throw. */
 export interface QueuedAttempt {
-  /** Its turn has come. `orderLine`: the header line that tells the worker its place. */
-  begin(waitedMs: number, orderLine: string): void;
+  /** Its turn has come. */
+  begin(waitedMs: number, order: OrderLine): void;
   /** It will not be sent. */
   turnAway(why: TurnAwayReason): void;
 }
@@ -228,7 +228,7 @@ export class NodeQueue {
     if (this.#rate.isLimited) this.#rate.countSent();
     if (isOnNewConnection) this.#holdTimer ??= setTimeout(() => this.#holdIfUnaccepted(), acceptWaitMs).unref();
     this.#unwritten = ticket;
-    ticket.attempt.begin(waitedMs, `${this.#orderPrefix}${this.#sent++}\r\n`);
+    ticket.attempt.begin(waitedMs, { prefix: this.#orderPrefix, number: this.#sent++ });
   }
 
   /** The ping shows whether the worker keeps up with the rate. */
