@@ -345,7 +345,11 @@ export class ConnectionBudget {
       return;
     }
     this.#waiting.add(consumer);
-    for (const other of this.#consumers) if (other.closeIdle()) return;
+    this.#closeIdle();
+  }
+
+  #closeIdle(): void {
+    for (const consumer of this.#consumers) if (consumer.closeIdle()) return;
   }
 
   /** Cancels `wait`. */
@@ -384,7 +388,8 @@ export class ConnectionBudget {
     setImmediate(() => {
       this.#isWaking = false;
       for (const consumer of [...this.#waiting]) {
-        if (this.#taken >= this.#max()) return;
+        // A newcomer may have taken the connection that was closed for this consumer.
+        if (this.#taken >= this.#max()) return this.#closeIdle();
         this.#waiting.delete(consumer);
         consumer.serve();
       }
