@@ -106,7 +106,7 @@ describe('output', () => {
     expect(readFileSync(path, 'utf8').split('\n').sort()).toEqual(['', 'one', 'three', 'two']);
   });
 
-  test('limits the size of a deleted file that is still written, and closes it when its writer ends', () => {
+  test('limits the size of a deleted file that is still written, and closes it when its writer ends', async () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
     const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1_000 });
@@ -119,6 +119,8 @@ describe('output', () => {
     writeSync(writer, 'last\n');
     file.finish();
     expect(() => fstatSync(writer)).toThrow('EBADF');
+    // The long line has begun a rotation, which writes its copy in the background.
+    await vi.waitFor(() => expect(statSync(path).size).toBe(0));
     file.close();
     expect(lines).toEqual(['x'.repeat(1_000), 'last']);
   });
