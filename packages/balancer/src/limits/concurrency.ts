@@ -153,7 +153,7 @@ export class SessionPermit {
   leave(): void {
     const requests = this.#requests;
     this.#requests = null;
-    this.place.pass();
+    this.place.withdraw();
     if (requests !== null) this.#leave(requests, this.#interval);
   }
 }

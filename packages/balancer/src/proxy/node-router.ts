@@ -534,7 +534,7 @@ export class NodeRouter implements Router {
     const request = this.#request;
     const keptMs = request.waitLeftMs - waitMs;
     // A suspected request does not hold back the others of its user.
-    this.#place?.pass();
+    this.#place?.withdraw();
     const release = await request.waitFor(quarantine.acquire(waitMs));
     if (release === null) return false;
     if (!(await request.waitUntil(() => cluster.isWhole, Math.max(0, request.waitLeftMs - keptMs)))) {
