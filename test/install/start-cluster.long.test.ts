@@ -56,3 +56,18 @@ test('startCluster: everything that is wrong is thrown at once, nothing is print
   });
   expect(existsSync(join(folder, '.limpet/cluster.json'))).toBe(false);
 });
+
+test('startCluster: status() counts a new session of a quiet site, although it cannot wait for a report', async () => {
+  const folder = projectWith(`
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { startCluster } from 'limpet/cluster';
+    const cluster = await startCluster({ app: 'app.mjs', nodes: 2, port: 0, adminPort: 0 });
+    // Long enough for the cluster to become idle.
+    await sleep(15_000);
+    await fetch(cluster.url);
+    while (cluster.status().nodes.every(({ sessions }) => sessions.primary === 0)) await sleep(20);
+    await cluster.stop();
+  `);
+  const env = { NODE_OPTIONS: `-r "${join(root, 'test/fixtures/no-idle-turns.cjs')}"` };
+  expect(await runCommand('node', ['program.mjs'], { folder, env, timeoutMs: 200_000 })).toMatchObject({ code: 0 });
+});
