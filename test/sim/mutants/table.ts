@@ -25,6 +25,12 @@ export const heldElsewhere: readonly HeldElsewhere[] = [
     tests: ['packages/session-log/src/files/session-log.test.ts'],
   },
   {
+    rule: 'compaction',
+    what: 'that a small surplus is freed only in a log that is half full',
+    why: 'it decides how often a session is written, which no invariant limits',
+    tests: ['packages/session-log/src/engine/background.more.test.ts'],
+  },
+  {
     rule: 'handover',
     what: 'that new requests wait for those at the former primary',
     why: 'without the wait a forwarded change is refused, which no invariant forbids',
