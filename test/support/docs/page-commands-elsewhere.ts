@@ -74,7 +74,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'limpet canary link --to home': 'test/upstreams/pool-versions.long.test.ts',
   'limpet drain n1 --within 2h': 'test/upstreams/upstream-health.long.test.ts',
   'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/stores/redis.more.test.ts',
-  'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.0.0/8 --all-machines':
+  'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.1.0/24 --all-machines':
     'test/stores/two-clusters.long.test.ts',
 };
 
