@@ -99,7 +99,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   systemd: {
     about: 'the pages for production and deploys, on a booted Debian; needs root and the npm registry',
     // The files pack side by side, and must find nothing left to write. A host gets a copy of `node`, which conda-forge's does not survive.
-    command: `node scripts/build-package.mjs && ${vitest} --project service`,
+    command: `node scripts/build-package.mjs && ${vitest} --project service --maxWorkers 2`,
     isVitest: true,
     needs: ['debootstrap'],
     probe: 'scripts/checks/test-host.sh probe',

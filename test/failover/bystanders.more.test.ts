@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { slowBalancerClock } from './slow-clock.ts';
 
 const app = fileURLToPath(new URL('../fixtures/failing-app.mjs', import.meta.url));
 
@@ -40,7 +41,7 @@ describe('a user whose pages crash one worker after the other', () => {
     ['a rejected promise, without a session', 'promise', false],
     ['an abort', 'abort', true],
   ])('is refused, and nobody else is, after %s', async (_, how, hasSession) => {
-    const cluster = await startCluster({ app, nodes: 2, flags: ['--deadline', '60s'] });
+    const cluster = await startCluster({ app, nodes: 2, flags: ['--deadline', '60s'], env: slowBalancerClock });
     const others = [...(await findUsers(cluster, 2)), ...(await findUsers(cluster, 2))];
     const culprit = new Client(cluster.url);
     if (hasSession) await culprit.get('/');
@@ -57,8 +58,7 @@ describe('a user whose pages crash one worker after the other', () => {
     await waitUntil(() => orders > 2 * others.length);
     let pages = 0;
     for (let status = 0; status !== 503 && pages < 8; pages++) {
-      // The fourth page follows the third at once, because a later one would be let through as a trial.
-      if (pages < 3) await cluster.settled(60_000);
+      await cluster.settled(60_000);
       for (const user of pages < 3 ? others : []) statuses.add((await openStream(user)).statusCode ?? 0);
       // A request that is never answered looks like the cause, unless the worker names another one.
       if (how !== 'abort' && pages > 0) for (const user of others) open(user, '/export');

@@ -6,11 +6,12 @@ import { Client, fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { skipSecond, slowBalancerClock } from './slow-clock.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('../fixtures/faulty-app.mjs', import.meta.url));
-  cluster = await startClusterForFile({ app, nodes: 4 });
+  cluster = await startClusterForFile({ app, nodes: 4, env: slowBalancerClock });
 });
 afterAll(() => endClusters());
 
@@ -54,7 +55,9 @@ async function refuseDuringOutage(): Promise<void> {
 test('a refused page is tried by one request of many, and a restart lifts the refusal', async () => {
   await refuseDuringOutage();
   const before = deaths();
+  await cluster.settled();
   const statuses = await waitUntil(async () => {
+    await skipSecond(cluster);
     const all = (await Promise.all(Array.from({ length: 10 }, query))).map(({ status }) => status);
     return all.includes(502) ? all : null;
   });
@@ -70,7 +73,8 @@ test('a refused page serves everybody again after the first trial that succeeds'
   await refuseDuringOutage();
   expect(Number((await query()).headers['retry-after'])).toBeLessThanOrEqual(3);
   rmSync(outage());
-  await waitUntil(async () => (await query()).status === 200);
+  await cluster.settled();
+  await waitUntil(() => skipSecond(cluster).then(async () => (await query()).status === 200));
   const after = await Promise.all(Array.from({ length: 10 }, query));
   expect(after.map(({ body }) => body)).toEqual(Array(10).fill('rows'));
 });

@@ -9,7 +9,7 @@ import { untilInFlight } from '../traffic/busy.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  cluster = await startClusterForFile({ flags: ['--hang-kill', '2s', '--deadline', '60s'] });
+  cluster = await startClusterForFile({ flags: ['--hang-kill', '10s', '--deadline', '60s'] });
 });
 afterAll(() => endClusters());
 
@@ -91,13 +91,13 @@ test('a loop blocks for longer than the hang limit: killed, its sessions go on, 
   const since = cluster.events.length;
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
-  const blocking = new Client(cluster.url).get('/block?ms=40000', { headers: { cookie: user.cookieHeader } });
+  const blocking = new Client(cluster.url).get('/block?ms=600000&idle', { headers: { cookie: user.cookieHeader } });
   await waitUntil(() => said('suspect', node, since).length > 0, { what: `${node} to be suspect` });
   expect(said('suspect', node, since)[0]?.clock).toBe('loop');
   const response = await user.get('/api/counter');
   expect([response.status, response.json().count]).toEqual([200, 1]);
   expect(said('kill', node, since)[0]?.message).toMatch(
-    /its loop has been blocked for (?:[2-9]|\d{2,})\.\d s, and --hang-timeout allows 2 s$/,
+    /its loop has been blocked for \d{2,}\.\d s, and --hang-timeout allows 10 s$/,
   );
   const hung = await blocking;
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);

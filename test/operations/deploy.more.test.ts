@@ -41,8 +41,8 @@ test('a version that has failed each of its few requests is not confirmed, with 
     "require('node:http').createServer((_, res) => res.writeHead(500).end()).listen(process.env.PORT);",
   );
   for (const flags of [[], ['--keep-old', '1h']]) {
-    const words = ['deploy', app, '--name', 'bad', '--over', '5s', ...flags, '--run-dir', cluster.runDir];
-    const deploy = runLimpet(words, { timeoutMs: 60_000 });
+    const words = ['deploy', app, '--name', 'bad', '--over', '20s', ...flags, '--run-dir', cluster.runDir];
+    const deploy = runLimpet(words, { timeoutMs: 240_000 });
     await waitUntil(async () => (await fetch(cluster.url)).status === 500);
     expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('its only request has failed') });
     expect((await cluster.status()).versions.map(({ name }) => name)).toEqual(['v1']);

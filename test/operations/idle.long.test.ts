@@ -1,6 +1,7 @@
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 import {
@@ -27,14 +28,17 @@ function waitUntilAsleep(pids: readonly number[], act: () => unknown = () => {})
   return waitUntil(isAsleep, { what: 'the cluster to become idle' });
 }
 
-/** Shorter than the time to the next turn that an idle cluster takes by the clock. */
-const beforeNextTurn = { timeout: 8_000 };
+const noIdleTurns = `-r "${fileURLToPath(new URL('../fixtures/no-idle-turns.cjs', import.meta.url))}"`;
 
 describe.runIf(process.platform === 'linux')('an idle cluster', () => {
   let cluster: SpawnedCluster;
   let user: Client;
   beforeAll(async () => {
-    cluster = await startClusterForFile({ nodes: 2, flags: ['--hang-timeout', '4s'] });
+    cluster = await startClusterForFile({
+      nodes: 2,
+      flags: ['--hang-timeout', '10s'],
+      env: { NODE_OPTIONS: noIdleTurns },
+    });
     user = new Client(cluster.url);
   });
   afterAll(() => endClusters());
@@ -125,7 +129,7 @@ describe.runIf(process.platform === 'linux')('an idle cluster', () => {
     const readBytes = (): number => Number(/^rchar: (\d+)/.exec(readFileSync(`/proc/${buddy.pid}/io`, 'utf8'))?.[1]);
     const before = readBytes();
     await user.post('/name', 'x'.repeat(20_000));
-    await waitUntil(() => readBytes() - before > 20_000, { what: 'the buddy to read', ...beforeNextTurn });
+    await waitUntil(() => readBytes() - before > 20_000, { what: 'the buddy to read' });
   });
 
   test('restores a file of a log that is deleted between clicks', async () => {
@@ -133,7 +137,7 @@ describe.runIf(process.platform === 'linux')('an idle cluster', () => {
     await user.post('/api/counter');
     const file = join(primary.log, String(readdirSync(primary.log).findLast((name) => name !== 'state')));
     rmSync(file);
-    await waitUntil(() => existsSync(file), { what: 'the file to be restored', ...beforeNextTurn });
+    await waitUntil(() => existsSync(file), { what: 'the file to be restored' });
   });
 
   test('shows new output, and restores a deleted session log', async () => {
@@ -170,7 +174,7 @@ test.runIf(process.platform === 'linux')('an idle cluster syncs a change after -
   const cluster = await startCluster({
     nodes: 1,
     flags: ['--session-sync', '200ms'],
-    env: { NODE_OPTIONS: `-r ${preload}` },
+    env: { NODE_OPTIONS: `-r ${preload} ${noIdleTurns}` },
   });
   const user = new Client(cluster.url);
   await user.post('/api/counter');
@@ -179,5 +183,5 @@ test.runIf(process.platform === 'linux')('an idle cluster syncs a change after -
   const countSyncs = (): number => readFileSync(join(cluster.runDir, 'logs', 'n1.log'), 'utf8').split('synced').length;
   const before = countSyncs();
   await user.post('/api/counter');
-  await waitUntil(() => countSyncs() > before, { what: 'the change to be synced', ...beforeNextTurn });
+  await waitUntil(() => countSyncs() > before, { what: 'the change to be synced' });
 });

@@ -139,17 +139,18 @@ describe('who comes back', () => {
     await checkAll(users);
   });
 
-  test('one dies and another stands still: the takeover does not kill the second', async () => {
+  test('one dies and two stand still: the takeover does not kill them', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 60);
     const before = await first.settled();
     const pids = before.nodes.map(({ pid }) => Number(pid));
     await killSupervisor(first);
     process.kill(pids[1] ?? 0, 'SIGKILL');
-    process.kill(pids[2] ?? 0, 'SIGSTOP');
+    // A single one would be killed after 3 s, as at any other time.
+    for (const pid of pids.slice(2)) process.kill(pid, 'SIGSTOP');
     const second = await startAgain(first, { waitReady: false });
     await waitUntil(() => eventOf(second, 'adopted'), { what: 'the takeover' });
-    process.kill(pids[2] ?? 0, 'SIGCONT');
+    for (const pid of pids.slice(2)) process.kill(pid, 'SIGCONT');
     const after = await second.settled();
     expect(after.nodes.map(({ incarnation }) => incarnation)).toEqual([1, 2, 1, 1]);
     await checkAll(users);

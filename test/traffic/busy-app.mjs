@@ -12,7 +12,7 @@ const seen = [];
 const bodies = [];
 const queries = [];
 let pages = 0;
-const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+const pause = (ms = 10) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 const slowDown = (turns) => turns > 0 && setImmediate(() => pause() && slowDown(turns - 1));
 const app = express();
 app.use((req, _, next) => {
@@ -39,6 +39,8 @@ app.get('/page', (req, res) => {
   pages += 1;
   res.send('page'.repeat(100));
 });
+// As `/page`, but leaves the processor to others.
+app.get('/sleep', (req, res) => res.end(pause(Number(req.query.ms))));
 app.get('/print', (_, res) => process.stderr.write('printed\n', () => res.end()));
 app.get('/wait', (req, res) => setTimeout(() => res.end(), Number(req.query.ms)));
 app.get('/poll', () => {});
