@@ -47,7 +47,8 @@ async function measure(url, { cpu, wait, method = 'GET' }) {
   const served = all.filter(({ doneMs, isServed }) => isServed && doneMs < overloadMs).length;
   const lastBad = all.findLast(({ dueMs, doneMs, isServed }) => !isServed || doneMs - dueMs > calmMs);
   const calmAfterMs = Math.max(0, (lastBad?.dueMs ?? 0) - overloadMs);
-  const share = (100 * served) / ((capacity * overloadMs) / 1_000);
+  // A side that has served more than its measured capacity has had at least that one, on a machine whose speed varies.
+  const share = 100 * Math.min(1, (1_000 * served) / overloadMs / capacity);
   return [capacity.toFixed(0), `${share.toFixed(0)} %`, `${(calmAfterMs / 1_000).toFixed(1)} s`].map(column).join('');
 }
 
