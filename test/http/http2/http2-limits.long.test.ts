@@ -103,6 +103,16 @@ describe('http2 limits: requests', () => {
     expect(await client.end(idAt(streamsMax + 1))).toBe('answered');
   });
 
+  test('reads that were reset and still run leave room for the next page', async () => {
+    const { respond } = hold();
+    for (const at of range(streamsMax)) client.send(headers(idAt(at), get('/held')));
+    await until(() => rig.upstream.requests.length === streamsMax);
+    const resets = range(streamsMax).map((at) => frame('reset', idAt(at), uint32(codes.cancel)));
+    client.send(...resets, headers(idAt(streamsMax), get('/other')));
+    expect(await client.end(idAt(streamsMax))).toBe('answered');
+    respond();
+  });
+
   test.each<[string, (count: number) => readonly Field[], number]>([
     // The authority is one of them.
     ['lines', (count) => range(count).map((at) => [`x-${at}`, '']), headerLines - 1],
@@ -214,7 +224,7 @@ describe('http2 limits: floods', () => {
   ])('a client that makes us reset its request by %s: the connection ends with the first', async (_, increment) => {
     const { respond } = hold();
     client.send(headers(1, request('POST', '/held')));
-    await until(() => rig.upstream.requests.length === 1);
+    await until(() => rig.upstream.requests.some(({ target }) => target === '/held'));
     client.send(frame('windowUpdate', 1, uint32(increment)));
     await client.closed();
     respond();

@@ -7,6 +7,7 @@ import {
 } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
+import { isSafe } from '@limpet/core';
 import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { isWriting, ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { addressOf } from '../http/addresses.ts';
@@ -148,7 +149,7 @@ class Http2Connection {
   /**
    * Requests in progress, including those of reset streams: otherwise resets could cause unlimited work (CVE-2023-44487, CVE-2025-8671).
    */
-  #running = 0;
+  readonly #running = new Set<Http2Request>();
   readonly #resets = new TokenBucket(resetsMax, http2WindowMs, performance.now());
   readonly #controls = new TokenBucket(controlFramesMax, http2WindowMs, performance.now());
   #hasServed = false;
@@ -263,17 +264,22 @@ class Http2Connection {
     // The stream was opened and reset in one packet.
     if (stream.closed) return;
     // A stream may arrive before the queued GOAWAY is sent. The client will retry that request, so it must not run here.
-    if (this.#isDrained || this.#running >= streamsMax) {
+    if (this.#isDrained || this.#isFull) {
       // Not in the middle of its packet: see `#closeAfterGoaway`.
       setImmediate(() => stream.close(constants.NGHTTP2_REFUSED_STREAM));
       return;
     }
     if (request.mayBeLarge) this.#window.add(stream);
     request.turn = this.#order.enter(request.method);
-    this.#running += 1;
-    void this.#owner.serve(request).finally(() => {
-      this.#running -= 1;
-    });
+    this.#running.add(request);
+    void this.#owner.serve(request).finally(() => this.#running.delete(request));
+  }
+
+  /** A browser that leaves a page resets its reads and asks for the next page at once. Those reads still run, so they have room of their own. */
+  get #isFull(): boolean {
+    if (this.#running.size < streamsMax) return false;
+    const leftReads = [...this.#running].filter(({ method, down }) => down.isGone && isSafe(method)).length;
+    return this.#running.size - Math.min(leftReads, resetsMax) >= streamsMax;
   }
 
   #closed(stream: ServerHttp2Stream, request: Http2Request): void {

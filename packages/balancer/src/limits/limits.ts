@@ -157,7 +157,7 @@ export const statsMs = 500;
 /** How often the traffic counters are reported to the supervisor. */
 export const trafficMs = 1_000;
 
-/** HTTP/2: maximum open streams, and requests in progress, per connection. Further ones get REFUSED_STREAM. */
+/** HTTP/2: maximum open streams, and requests in progress besides reset reads, per connection. Further ones get REFUSED_STREAM. */
 export const streamsMax = 100;
 /** HTTP/2: header fields that the cookies of a request may come in; they count as one line. */
 export const cookieCrumbsMax = 200;
