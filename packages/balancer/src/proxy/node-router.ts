@@ -145,7 +145,7 @@ export class NodeRouter implements Router {
 
   readHead(head: ResponseHead): void {
     assert(this.#upstream !== null, 'a node stays chosen until its attempt is concluded');
-    this.#place?.pass();
+    if (head.verdict === undefined) this.#place?.pass();
     // A stream may never end, so it has succeeded when its worker has survived for a while.
     if (this.#trial !== null && head.isFinal) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
     if (!head.isFinal || this.#affinityRequest === null) return;
@@ -377,7 +377,7 @@ export class NodeRouter implements Router {
     const [upstream, view] = [this.#upstream, this.#view];
     assert(upstream !== null && view !== null, 'a node stays chosen until its attempt is concluded');
     if (notRun.has(result.kind)) this.#place?.moveTo(null);
-    else this.#place?.pass();
+    else this.#place?.withdraw();
     switch (result.kind) {
       case 'verdict':
         // This attempt did not run, so the earlier ones determine the outcome.

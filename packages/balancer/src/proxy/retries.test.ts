@@ -112,3 +112,31 @@ describe('the time ends while a request waits', () => {
     expect(response.head).not.toMatch(/retry-after/i);
   });
 });
+
+describe("the order of a session's requests", () => {
+  const urlsAt = (node: NodeId): readonly string[] =>
+    cluster.worker(node).received.flatMap(({ url }) => (url === '/other' ? [] : [url]));
+  /** The balancer has read all that was sent to it before. */
+  const roundTrip = (port: number): Promise<unknown> => raw(port, get('/other', [cookieAt(n2)]));
+
+  test('holds a request back while the one before it waits for the view that a 421 has named', async () => {
+    const port = await startWith(
+      (name) => (_, response) =>
+        (name === n1
+          ? response.writeHead(421, { 'limpet-verdict': 'not-executed', 'limpet-view': '1.2' })
+          : response
+        ).end(),
+      2,
+      600_000,
+    );
+    const cookie = cookieAt(n1);
+    const first = raw(port, get('/first', [cookie], 'POST'));
+    await until(() => urlsAt(n1).length === 1);
+    await roundTrip(port);
+    const second = raw(port, get('/second', [cookie], 'POST'));
+    await roundTrip(port);
+    cluster.publishWithout([n1]);
+    expect([(await first).status, (await second).status]).toEqual([200, 200]);
+    expect([urlsAt(n1), urlsAt(n2)]).toEqual([['/first'], ['/first', '/second']]);
+  });
+});

@@ -11,8 +11,8 @@ export interface PendingWrite<Node> {
 }
 
 /**
- * Keeps the writes of a client without a session in their order when there are several nodes. While one waits for a blocked node, the next
- * would otherwise run first at another node. It has one entry at most for each request in flight.
+ * Sends a write without a session to the node at which the one before from its address is overdue. It would otherwise run first at another
+ * node. There is one entry at most for each request in flight.
  */
 export class LatestWrites<Node> {
   readonly #byAddress = new Map<string, PendingWrite<Node>>();
