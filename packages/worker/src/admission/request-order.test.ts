@@ -48,6 +48,28 @@ test('gives a missing request up after a whole turn without a connection, and st
   expect(started).toEqual(['a1', 'a2', 'a0', 'a3']);
 });
 
+test('gives a missing request up although connections never pause', async () => {
+  const { order, started, read } = createOrder();
+  read('a', 1, 2);
+  for (let turn = 0; turn < 50; turn++) {
+    order.countConnection();
+    await nextTurn();
+  }
+  expect(started).toEqual(['a1', 'a2']);
+});
+
+test('waits for any number of earlier requests that come on one new connection after the other', async () => {
+  const { order, started, read } = createOrder();
+  read('a', 100);
+  for (let number = 0; number < 100; number++) {
+    order.countConnection();
+    read('a', number);
+    await nextTurn();
+  }
+  await nextTurn();
+  expect(started).toEqual(Array.from({ length: 101 }, (_, number) => `a${number}`));
+});
+
 test('starts each request in its own asynchronous context', async () => {
   const [order, storage] = [new RequestOrder(), new AsyncLocalStorage<number>()];
   const seen: unknown[] = [];

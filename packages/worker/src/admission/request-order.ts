@@ -16,6 +16,10 @@ interface Sequence {
 
 /** The end of the present turn proves nothing, because the missing request may have been written after the turn began. */
 const quietTurnsMin = 2;
+/** Waiting requests make a balancer open connections, so these may never pause. No request is behind so many that carry none. */
+const turnsMax = 40;
+/** Each balancer that has ended leaves a sender behind. */
+const sendersMax = 1_000;
 
 /**
  * Starts requests in the order in which their balancer has written them. They come on many connections, which the kernel reports in an
@@ -30,15 +34,11 @@ export class RequestOrder {
     this.#connections += 1;
   }
 
-  /** Call when no balancer is connected. */
-  clear(): void {
-    this.#bySender.clear();
-  }
-
   /** Calls `start` now or later. */
   run({ sender, number }: RequestPlace, start: () => void): void {
     let sequence = this.#bySender.get(sender);
     if (sequence === undefined) {
+      if (this.#bySender.size >= sendersMax) this.#bySender.clear();
       sequence = { next: 0, early: [] };
       this.#bySender.set(sender, sequence);
     }
@@ -50,16 +50,23 @@ export class RequestOrder {
     }
     const at = early.findLastIndex((other) => other.number < number) + 1;
     early.splice(at, 0, { number, start, context: new AsyncResource('limpet.request') });
-    setImmediate(this.#startFirst, sequence, this.#connections, 1);
+    setImmediate(this.#startFirst, sequence, this.#connections, 1, sequence.next, 0);
   }
 
   /** Scheduled once for each early request, so that each starts in a callback of its own, as it would have in Node's parser. */
-  readonly #startFirst = (sequence: Sequence, connections: number, quietTurns: number): void => {
+  readonly #startFirst = (
+    sequence: Sequence,
+    connections: number,
+    quietTurns: number,
+    awaited: number,
+    turns: number,
+  ): void => {
     const [first] = sequence.early;
     if (first === undefined) return;
     const quiet = connections === this.#connections ? quietTurns : 0;
-    if (first.number > sequence.next && quiet < quietTurnsMin) {
-      setImmediate(this.#startFirst, sequence, this.#connections, quiet + 1);
+    const waited = awaited === sequence.next ? turns : 0;
+    if (first.number > sequence.next && quiet < quietTurnsMin && waited < turnsMax) {
+      setImmediate(this.#startFirst, sequence, this.#connections, quiet + 1, sequence.next, waited + 1);
       return;
     }
     sequence.early.shift();

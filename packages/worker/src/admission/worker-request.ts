@@ -202,7 +202,6 @@ export class AppRequestHandler implements ServerInterceptor {
     this.#openConnections += 1;
     socket.once('close', () => {
       this.#openConnections -= 1;
-      if (this.#openConnections === 0) this.#order.clear();
     });
     this.#order.countConnection();
     const connection: BalancerConnection = {
