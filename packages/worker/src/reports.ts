@@ -50,8 +50,14 @@ export function startReports(
     control.send({ kind: 'beat', inspected: inspectorUrl() !== undefined, debuggerPort: process.debugPort });
   };
   // One turn of many slow requests delays all timers. A worker that gets from one request to the next is busy, and does not hang.
+  let restedMs = 0;
   running.onProgress = () => {
-    if (!processPace.isIdle && performance.now() - beatAtMs > 2 * beatMs) beat();
+    const nowMs = performance.now();
+    if (nowMs - beatAtMs <= 2 * beatMs) return;
+    // Within one turn, a worker cannot learn that its cluster has woken. So only one that has rested since may leave the heartbeat out.
+    const { idleTime } = performance.nodeTiming;
+    if (processPace.isIdle && idleTime !== restedMs) [restedMs, beatAtMs] = [idleTime, nowMs];
+    else beat();
   };
   every(beatMs, () => {
     beat();
