@@ -147,6 +147,33 @@ describe('a restart of the only node', () => {
     expect(troubleOf(cluster)).toEqual([]);
   });
 
+  /** Listens for the signal as signal-exit does, which many packages load. */
+  const raising = `process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'));`;
+
+  test.each([
+    ['at its exit', `const save = () => {}; process.on('exit', () => writeFileSync('saved-' + process.pid, text));`],
+    [
+      'at most once a second',
+      `let timer, savedAt = -1000;
+      const write = () => { writeFileSync('saved-' + process.pid, text); savedAt = performance.now(); };
+      const save = () => { clearTimeout(timer); timer = setTimeout(write, savedAt + 1000 - performance.now()); };`,
+    ],
+  ])('keeps the last edit of an app that saves %s', async (_, saving) => {
+    const folder = temporaryFolder();
+    const editing = `import { writeFileSync } from 'node:fs';
+      import { createServer } from 'node:http';
+      let text = '';
+      createServer((req, res) => res.end(String(process.pid), save((text = req.url)))).listen(process.env.PORT);`;
+    writeFileSync(join(folder, 'app.mjs'), saving + editing + raising);
+    const cluster = await startCluster({ app: 'app.mjs', folder, nodes: 1 });
+    const { body: pid } = await fetchOnce(`${cluster.url}/0`);
+    const restart = operate(cluster, 'restart', 'n1');
+    let last = 0;
+    while ((await fetchOnce(`${cluster.url}/${last + 1}`)).body === pid) last += 1;
+    await restart;
+    expect(readFileSync(join(folder, `saved-${pid}`), 'utf8')).toBe(`/${last}`);
+  });
+
   test('names the request that it cuts when the time is over', async () => {
     const cluster = await start('--drain-time', '300ms');
     const order = await beginOrder(cluster);

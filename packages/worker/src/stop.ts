@@ -5,6 +5,7 @@ import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { WebSockets } from './http/websockets.ts';
 import type { AppSocketPath } from './listen/app-socket.ts';
 import { isSocketLike, serveUntilLull } from './lull.ts';
+import { untilDeferredWrites } from './process/pending-files.ts';
 import { StopSignals } from './process/stop-signals.ts';
 
 /** The time for the app's own shutdown, unless the supervisor sets one. */
@@ -118,6 +119,7 @@ export class GracefulStop {
     reportCut(lull === null ? this.#running.open() : lull.remaining.filter((run) => !isSocketLike(run)), graceMs);
     await Promise.race([webSocketsClosed, after(endsAt - performance.now(), false)]);
     await this.#untilDisconnected(Math.min(endsAt, performance.now() + disconnectMs));
+    if (flushes) await untilDeferredWrites(ownEndMs);
     await last?.();
     this.signals.endApp(ownEndMs, beganMs);
   }

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { recordFileWrite } from './pending-files.ts';
 
 /** Larger files are not compared. */
 const bytesMax = 1024 * 1024;
@@ -59,6 +60,7 @@ export class OverwrittenFiles {
   wrote(path: string): void {
     const stamp = stampOf(path);
     this.hasWritten = true;
+    recordFileWrite();
     remember(this.#stamps, path, { written: stamp, seen: stamp }, filesMax);
   }
 

@@ -3,6 +3,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** An app may begin its next write from a timer, so one look without an operation proves nothing. */
 const [quietLooks, lookEveryMs] = [3, 2];
 
+/** Some apps save a file at most once a second, and put a further change off until then. */
+const deferredMs = 1_500;
+
+let wroteAtMs = Number.NEGATIVE_INFINITY;
+
+/** Call when the app has written a file whole. */
+export function recordFileWrite(): void {
+  wroteAtMs = performance.now();
+}
+
+/** As `untilFilesAreWritten`, but an app that has just written a file first gets the time for a write that it has put off. */
+export async function untilDeferredWrites(waitMs: number): Promise<void> {
+  await sleep(Math.max(0, wroteAtMs + deferredMs - performance.now()));
+  await untilFilesAreWritten(waitMs);
+}
+
 const hasFileOperation = (): boolean =>
   process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq') || name.endsWith('CloseReq'));
 

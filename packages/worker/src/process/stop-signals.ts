@@ -66,6 +66,8 @@ export class StopSignals {
    */
   standAside(signal: NodeJS.Signals): void {
     if (!isStopSignal(signal)) return;
+    // The signal would end the process without calling the app's listeners for `exit`, in which it may save its data.
+    if (this.#hasEnded && process.listenerCount(signal) === 0) process.exit(0);
     this.#own.add(signal);
     const listens = process.listeners(signal).includes(ignore);
     process.removeListener(signal, ignore);
