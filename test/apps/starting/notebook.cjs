@@ -38,5 +38,9 @@ app.post('/notes/:note', (req, res) => {
   res.json({ version, count: req.session.count });
 });
 app.get('/notes', (_req, res) => res.json(notes));
+app.get('/block', ({ query }, res) => {
+  record('blocks');
+  res.end(Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(query.ms)));
+});
 app.get('/events', (_req, res) => res.writeHead(200, { 'content-type': 'text/event-stream' }).write(':\n\n'));
 whenUnmarked('dawdles', () => app.listen(process.env.PORT));

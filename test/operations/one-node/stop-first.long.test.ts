@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { killAll } from '../../support/processes.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { inTurns, Notebook } from './notebook.ts';
 
@@ -58,5 +59,31 @@ describe('a command during a deploy of a single node', () => {
     expect(await site.run('deploy')).toMatchObject({ code: 1, stderr: expect.stringContaining('is in progress') });
     expect([(await site.run('rollback')).code, (await deploy).code]).toEqual([0, 1]);
     expect([await end(), site.journal]).toEqual([flawless, inTurns('v1', 'v2', 'v1')]);
+  });
+});
+
+describe('a deploy of a single node whose worker is blocked', () => {
+  test('waits for the block, so that the app saves its data', async () => {
+    const site = await Notebook.start();
+    const end = await site.use();
+    const blocking = fetch(`${site.cluster.url}/block?ms=12000`);
+    await site.until('v1 blocks');
+    expect([(await site.run('deploy', 'b/app.cjs')).code, (await blocking).status]).toEqual([0, 200]);
+    expect(await end()).toEqual(flawless);
+  });
+});
+
+describe('a cluster of a single node that is killed during a deploy', () => {
+  test('starts with the old version if the new one has never served', async () => {
+    const site = await Notebook.start(['--keep-deploy', '--ready-timeout', '10m']);
+    site.mark('v2.dawdles');
+    const deploy = site.run('deploy', 'b/app.cjs');
+    await site.until('v2 starts');
+    await site.replaceSupervisor(async () => {
+      killAll(site.cluster.pids());
+      site.unmark('in-use');
+      await deploy;
+    });
+    expect((await site.cluster.status()).versions.map(({ name }) => name)).toEqual(['v1']);
   });
 });

@@ -152,7 +152,7 @@ function performOnWorker(
       cluster.health.step({ kind: 'ready', node: worker.slot.id, incarnation });
       break;
     case 'kill-if-hung':
-      cluster.health.killIfHung(worker);
+      cluster.health.killIfHung(worker, effect.afterMs);
       break;
     case 'signal':
       worker.failure ??= effect.why ?? null;

@@ -112,10 +112,10 @@ export class HealthMonitor {
   }
 
   /** For an operator's restart, which a hung worker cannot take part in. A worker that has been silent only briefly may still recover. */
-  killIfHung(worker: WorkerProcess): void {
+  killIfHung(worker: WorkerProcess, afterMs = confirmMs): void {
     const suspect = this.#machine.suspects(performance.now()).find(({ node }) => node === worker.slot.id);
     if (suspect !== undefined && this.#describeActivity(suspect) !== null) return;
-    if (suspect !== undefined && suspect.silentMs >= confirmMs && worker.hung === null)
+    if (suspect !== undefined && suspect.silentMs >= afterMs && worker.hung === null)
       this.#kill({ ...suspect, kind: 'kill' }, 'a restart has to replace it');
   }
 

@@ -126,6 +126,13 @@ function chooseFolder(app: AppOptions, version: AppVersion, withdrawn: string | 
   return isUsable ? folder : version.folder;
 }
 
+/** A deploy of one node makes its version the main one before that has started, and a rollback only after the failed one has ended. */
+function findLastServed({ versions, rollout }: DesiredState): AppVersion {
+  if (rollout?.kind !== 'stop-first') return versions[0];
+  const name = rollout.isRollback || rollout.stage === 'watch' ? rollout.to : rollout.from;
+  return versions.find((version) => version.name === name) ?? versions[0];
+}
+
 /** The desired state of a start, and what the operator should know about it. `before`: of the last cluster in this run directory. */
 export function planStart(
   { app, nodes, keepDeploy, runDir }: Pick<Config, 'app' | 'nodes' | 'keepDeploy' | 'runDir'>,
@@ -145,8 +152,9 @@ export function planStart(
   if (before?.isDeployed !== true) return { desired: fresh, warnings };
 
   const { withdrawn } = before;
-  const { name, program } = before.versions[0];
-  const folder = chooseFolder(app, before.versions[0], withdrawn);
+  const last = findLastServed(before);
+  const { name, program } = last;
+  const folder = chooseFolder(app, last, withdrawn);
   const deployed: AppVersion = { ...initial.versions[0], name, program, ...(folder !== undefined && { folder }) };
   const [file, givenFile] = [fileOf(app, deployed), fileOf(app, given)];
   if (keepDeploy && existsSync(file)) {

@@ -1,7 +1,7 @@
 /**
  * Loaded with `--require`, this turns a process into a trial: it runs a new version's start while the old version still serves, to find out
- * whether it fails. A trial changes nothing outside its scratch folder. Where the app could not go on without doing so, the trial ends, and
- * has found no fault.
+ * whether it fails. A trial changes nothing outside its scratch folder, except what SQLite or esbuild write to a path of the app's choice.
+ * Where the app could not go on without doing so, the trial ends, and has found no fault.
  */
 import { writeSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';

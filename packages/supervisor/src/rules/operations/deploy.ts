@@ -35,7 +35,8 @@ export function deploy(step: OperationStep, fresh: NewVersion, times: DeployTime
   step.effects.push({ kind: 'app-applied' });
   if (isPlain && beside === undefined) {
     // Only where the old version could not start again is it worth running the app's start twice.
-    const needsTrial = mayShareFiles(step, main, version) || step.options.envFile.length > 0;
+    const hasEnvFile = step.options.envFile.length > 0 || (main.program?.envFiles?.length ?? 0) > 0;
+    const needsTrial = mayShareFiles(step, main, version) || hasEnvFile;
     const stage = needsTrial ? 'trial' : 'stop';
     addVersion(step, { ...version, nodes: [] }, { kind: 'stop-first', ...course, stage, isRollback: false });
     reportVersion(step, `${version.name} will start on ${version.nodes.join(' ')} when ${main.name} has ended`);

@@ -173,7 +173,9 @@ export type OperationEffect =
   | { readonly kind: 'instance'; readonly worker: WorkerState; readonly number: number }
   /** Find out whether a child process of the worker has the public port. */
   | { readonly kind: 'inspect'; readonly worker: WorkerState; readonly check: StartCheck }
-  | { readonly kind: 'accepted' | 'kill-if-hung'; readonly worker: WorkerState }
+  | { readonly kind: 'accepted'; readonly worker: WorkerState }
+  /** `afterMs`: for how long it must have been silent. Default: as long as a stopped process. */
+  | { readonly kind: 'kill-if-hung'; readonly worker: WorkerState; readonly afterMs?: number }
   /** `why`: the failure to show for it. */
   | {
       readonly kind: 'signal';

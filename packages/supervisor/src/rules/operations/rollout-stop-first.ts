@@ -22,6 +22,7 @@ import {
 import { setNodes } from './scaling.ts';
 import { type OperationStep, warn } from './state.ts';
 import {
+  hungAfterMs,
   type StopFirstEffect,
   type StopFirstEvent,
   type StopFirstFacts,
@@ -93,13 +94,15 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
       warn(step, `the cluster has several nodes by now, so ${to.name} starts while ${from.name} serves`);
       return;
     }
-    case 'back':
+    case 'back': {
       if (state.isTrying) step.effects.push({ kind: 'end-trial' });
       state.isTrying = false;
       state.crashes = 0;
-      recordRecall(step, from, effect.why, effect.hasStarted ? warnOfSameFile(step, from, to) : undefined);
+      const startsAgain = effect.hasStarted || phaseOf(step, slotOf(step, to.name)) !== 'serving';
+      recordRecall(step, from, effect.why, startsAgain ? warnOfSameFile(step, from, to) : undefined);
       reportRecall(step, from.name, effect.why, to.name);
       return;
+    }
     case 'end':
       removeSource(step, rollout);
       return;
@@ -131,6 +134,7 @@ function collectFacts(step: OperationStep, { from, to, isRollback }: StopFirstRo
     startFailure: target === undefined ? ownReason('its nodes are drained') : findStartFailure(target),
     failure: findFailure(step, desired.versionNamed(to)),
     doubt: findDoubt(step, desired.versionNamed(to)),
+    isBlocked: step.facts.isEveryNodeSuspect(),
     readyForMs: step.nowMs - (target?.worker?.readyAt ?? step.nowMs),
   };
 }
@@ -160,7 +164,7 @@ function stopSource(step: OperationStep, from: AppVersion, drainMs: number): voi
   if (worker == null) return;
   if (worker.readyAt === null) dismissWorker(step, worker, 0);
   // A worker that hangs would not notice a request to stop.
-  else if (step.facts.isEveryNodeSuspect()) step.effects.push({ kind: 'kill-if-hung', worker });
+  else if (step.facts.isEveryNodeSuspect()) step.effects.push({ kind: 'kill-if-hung', worker, afterMs: hungAfterMs });
   else stopOnlyNode(step, worker, drainMs);
 }
 

@@ -23,6 +23,7 @@ const calm: StopFirstFacts = {
   startFailure: null,
   failure: null,
   doubt: null,
+  isBlocked: false,
   readyForMs: 99_000,
 };
 const tick = (some: Partial<StopFirstFacts> = {}): StopFirstEvent => ({ kind: 'tick', facts: { ...calm, ...some } });
@@ -76,6 +77,12 @@ describe('a stop-first rollout', () => {
     expect(told(at('watch'), tick({ target: 'serving', failure: why }))).toBe('stop v1: back');
     const doubtful = tick({ target: 'serving', doubt: why });
     expect([9_999, 10_000].map((nowMs) => told(at('watch'), doubtful, nowMs))).toEqual(['watch v2:', 'stop v1: back']);
+  });
+
+  test('does not confirm a blocked worker, and turns round if it stays blocked', () => {
+    const blocked = tick({ target: 'serving', isBlocked: true });
+    const steps = [10_000, 39_999, 40_000].map((nowMs) => told(at('watch'), blocked, nowMs));
+    expect(steps).toEqual(['watch v2:', 'watch v2:', 'stop v1: back']);
   });
 
   test('is recalled at every stage, but only once', () => {

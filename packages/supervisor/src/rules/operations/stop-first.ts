@@ -5,9 +5,12 @@ import { ownReason, type Reason } from '../../base/events.ts';
 /*
  * The rules by which the only node gets another version. Does no I/O.
  *
- * Invariant: `to` gets a node only when `from` has no process. Each stage can be taken up from the facts alone, so a new supervisor needs
- * nothing but the stored rollout.
+ * Invariant: unless the cluster has got further nodes, `to` gets a node only when `from` has no process. Each stage can be taken up from
+ * the facts alone, so a new supervisor needs nothing but the stored rollout.
  */
+
+/** A kill loses what the app has not saved, so a blocked worker has this long to go on before it counts as hung. */
+export const hungAfterMs = 30_000;
 
 /** What the worker of a version does. `ending`: it has been told to stop. */
 export type WorkerPhase = 'down' | 'starting' | 'serving' | 'ending';
@@ -23,6 +26,8 @@ export interface StopFirstFacts {
   readonly failure: Reason | null;
   /** Why the target must not be kept when its time of watching is over, or null. */
   readonly doubt: Reason | null;
+  /** The worker that should serve does not respond. */
+  readonly isBlocked: boolean;
   /** For how long the target's present worker has been ready. */
   readonly readyForMs: number;
 }
@@ -83,7 +88,9 @@ function onTick(rollout: StopFirstRollout, facts: StopFirstFacts, nowMs: number)
   if (facts.target !== 'serving') return next(rollout);
   if (stage === 'start') return next({ ...rollout, stage: 'watch', sinceMs: nowMs }, { kind: 'served' });
   // A worker that has replaced a crashed one has the whole time to pass.
-  if (Math.min(nowMs - (sinceMs ?? nowMs), facts.readyForMs) < overMs) return next(rollout);
+  const overdueMs = Math.min(nowMs - (sinceMs ?? nowMs), facts.readyForMs) - overMs;
+  if (overdueMs < (facts.isBlocked ? hungAfterMs : 0)) return next(rollout);
+  if (facts.isBlocked) return turnRound(rollout, ownReason('its worker hangs'));
   return facts.doubt === null ? next(rollout, { kind: 'end' }) : turnRound(rollout, facts.doubt);
 }
 
