@@ -77,6 +77,7 @@ describe('a push', () => {
     await rollBack();
     const refusal = await push();
     expect(refusal).toMatch(new RegExp(`this data of ${withdrawn}:\\s+remote:\\s+\\.cache/reviews\\.db`));
+    expect(refusal).not.toContain('has its own');
     expect(await leaveAsTold(refusal)).toContain(
       `stay in ${withdrawn}, and are not carried over: .cache/reviews.db, error.log`,
     );
@@ -89,15 +90,35 @@ describe('a push', () => {
     expect(await push()).toMatch(/would lack or reset.*\n.* \.cache\/orders\.db/);
   });
 
-  test('advises no command that would be refused', async () => {
-    const { at, push, leaveAsTold } = await makeSite();
+  test('says which of two copies stays in use if a release that was rolled back has data too', async () => {
+    const { at, push, rollBack } = await makeSite();
+    await push();
+    await push();
+    write(at('current/notes.json'), 'newer');
+    await rollBack();
+    write(at('current/notes.json'), 'older');
+    expect(await push()).toContain('The release that serves has its own notes.json');
+  });
+
+  test('advises no command that would be refused, also after a forced push', async () => {
+    const { at, sh, push, leaveAsTold } = await makeSite();
     await push();
     for (const path of ['package.json', 'app.mjs', 'a\nb']) write(at(`current/${path}`), '{}');
-    const refusal = await push();
+    const refusal = await sh('git commit -q --amend --allow-empty -m b && git push -f production main');
     expect(refusal).toContain('cannot share app.mjs, package.json, which is code');
     expect(refusal).toContain('cannot share a\\u000ab under that name');
     expect(await leaveAsTold(refusal)).toContain(installed);
     expect(readFileSync(at('leave.txt'), 'utf8')).toBe('app.mjs\npackage.json\n');
+  });
+
+  test('is no longer stopped by a change of the app that the owner has committed', async () => {
+    const { at, sh, push } = await makeSite({ 'menu.json': 'one' });
+    await push();
+    write(at('current/menu.json'), 'two');
+    for (const text of ['two', 'three']) {
+      await sh(`printf ${text} >menu.json && git add -A`);
+      expect(await push()).toContain(installed);
+    }
   });
 
   test('passes on a shared file that is saved by rename, also through a rollback', async () => {

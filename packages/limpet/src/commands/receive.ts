@@ -45,6 +45,7 @@ export const receive: Command = {
     // A signal also ends the build or the deploy for which this process waits. Then it has to clean up.
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
     const site = new PushSite(dirname(folder));
+    const isForced = /[^0]/.test(before) && !isAncestor(repository, before, commit);
     let isDeployed = false;
     try {
       if (repository.run('rev-parse', branch) !== commit) {
@@ -55,7 +56,7 @@ export const receive: Command = {
         site,
         repository,
         commit,
-        pushWords: [addressOf(folder, environment), `${commit.slice(0, 12)}:${branch}`],
+        pushWords: [addressOf(folder, environment), `${isForced ? '+' : ''}${commit.slice(0, 12)}:${branch}`],
         app: words[0] ?? '',
         deployWords: [
           ...(environment.OVER ? ['--over', environment.OVER] : []),
@@ -73,13 +74,17 @@ export const receive: Command = {
   },
 };
 
+const isAncestor = (repository: GitRepository, earlier: string, later: string): boolean =>
+  repository.run('merge-base', '--is-ancestor', earlier, later) !== null;
+
 /** Moves the branch back, unless a later push has moved it on. Otherwise git would call the same push up to date. */
 function allowSamePush(repository: GitRepository, site: PushSite, before: string, commit: string): void {
   // The commit before may be that of a push which has failed while this one waited.
   const current = commitOf(realOf(site.current) ?? '');
   const deployed =
     current === undefined ? null : repository.run('rev-parse', '--verify', '--quiet', `${current}^{commit}`);
-  const target = deployed === null || deployed === commit ? before : deployed;
+  const target =
+    deployed !== null && deployed !== commit && isAncestor(repository, deployed, commit) ? deployed : before;
   repository.run('update-ref', ...(/[^0]/.test(target) ? [branch, target] : ['-d', branch]), commit);
   repository.run('config', 'receive.advertisePushOptions', 'true');
 }

@@ -2,6 +2,7 @@ import { join, normalize } from 'node:path';
 import { printable } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { isInside } from '../service/app-files.ts';
+import { realOf } from '../service/changes.ts';
 import { formatInstall } from '../service/own-files.ts';
 import { isAppCode, isListable, readSharedList, sharedListOf } from '../service/shared-files.ts';
 import { foldersAbove } from './file-kinds.ts';
@@ -98,6 +99,13 @@ export class DataCheck {
         ? `To keep it, stop the app, move that to ${join(folder, 'shared')}, leave a link in its place, and add its path to ${sharedListOf(folder)}`
         : `To keep it, run on the server, as root: ${formatInstall(service.name, '--shared', paths)}`,
     );
+    const serving = realOf(site.current);
+    const withdrawn = [...this.#idle].filter(([old]) => old !== serving).flatMap(([, { data }]) => data.places);
+    const doubled = paths.filter((path) => withdrawn.includes(path) && realOf(join(site.current, path)) !== null);
+    if (doubled.length > 0)
+      say(
+        `The release that serves has its own ${formatNames(doubled)}. Where two files differ, it keeps its own, and the other goes to ${join(folder, 'left')} for you to merge.`,
+      );
     const unlinked = paths.filter((path) => readSharedList(folder).some((one) => one.path === path));
     if (unlinked.length > 0)
       say(

@@ -139,8 +139,11 @@ class UsedRelease {
     if (stat?.isFile() === false || (path.endsWith('-shm') && mainFileOf(this.#folder, path) !== path)) return 'safe';
     if (next === file || (next !== null && isSameFile(file, next))) return 'safe';
     if (this.#folder !== this.#next.replaced && isSuperseded(this.#folder, path, this.#next.folder)) return 'others';
-    if (this.#commit !== undefined && this.#tracked.has(path))
-      return this.#repository.isAsIn(this.#commit, path, file) ? 'code' : 'data';
+    if (this.#commit !== undefined && this.#tracked.has(path)) {
+      if (this.#repository.isAsIn(this.#commit, path, file)) return 'code';
+      // The owner has committed the app's change, and may have edited the file since.
+      return this.#folder !== this.#next.replaced && this.#repository.hasContent(file) ? 'others' : 'data';
+    }
     if (!isNew) return this.#classifyCopied(path, next);
     return stat?.size === 0 && !this.#next.pushed.has(path) ? 'others' : this.#classifyWritten(path, next);
   }

@@ -1,8 +1,17 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { findOwnFiles } from './app-files.ts';
+import { findOwnFiles, hasProgram } from './app-files.ts';
 import { Changes } from './changes.ts';
 import { overlaps } from './ports.ts';
 import { SharedFiles } from './shared-files.ts';
@@ -99,6 +108,26 @@ describe('the move to the shared place', () => {
     expect(changes.lines).toEqual([]);
   });
 
+  test('lets a rollback find what the app saves by rename, also when the file is gathered again after it', () => {
+    const root = folderWith({ 'releases/2/db.json': 'one', 'releases/1/app.js': '' });
+    const [newer, older] = [join(root, 'releases/2'), join(root, 'releases/1')];
+    const gatherFor = (current: string): void => {
+      const [places, changes] = [
+        { state: root, folder: join(root, 'app'), releases: [newer, older], current },
+        new Changes(),
+      ];
+      new SharedFiles(places, changes).gather({ path: 'db.json', isFallback: false }, 'none');
+      changes.commit();
+    };
+    const contents = (): readonly string[] => [newer, older].map((one) => readFileSync(join(one, 'db.json'), 'utf8'));
+    gatherFor(newer);
+    writeFileSync(join(newer, 'draft'), 'two');
+    renameSync(join(newer, 'draft'), join(newer, 'db.json'));
+    expect(contents()).toEqual(['two', 'two']);
+    gatherFor(older);
+    expect(contents()).toEqual(['two', 'two']);
+  });
+
   test('is undone to the last file', () => {
     const { root, changes } = gather();
     expect(changes.undo()).toEqual([]);
@@ -108,6 +137,12 @@ describe('the move to the shared place', () => {
       files,
     );
   });
+});
+
+test('takes the recipes of tools for programs, which the app must not get from root', () => {
+  const names = ['Makefile', 'compose.yaml', 'nightly.sh', 'db.json', 'settings.yaml'];
+  const root = folderWith(emptyFiles(names.join(' ')));
+  expect(names.filter((name) => hasProgram(join(root, name)))).toEqual(['Makefile', 'compose.yaml', 'nightly.sh']);
 });
 
 test.each([

@@ -118,10 +118,15 @@ function hasSource(folder: string): boolean {
   return isFound;
 }
 
-/** Whether the file, or one in the folder, is a script or a module. */
+/** Files from which tools such as make and docker run commands. */
+const recipePattern = /^(?:(?:gnu)?makefile|justfile|dockerfile|(?:docker-)?compose\.ya?ml|\.npmrc|\.envrc)$|\.sh$/i;
+
+/** Whether the file, or one in the folder, is a script, a module or a tool's recipe. */
 export function hasProgram(place: string): boolean {
   const isProgram = (file: string): boolean =>
-    sourcePattern.test(file) || (statOf(file)?.isFile() === true && readHead(file).startsWith('#!'));
+    sourcePattern.test(file) ||
+    recipePattern.test(basename(file)) ||
+    (statOf(file)?.isFile() === true && readHead(file).startsWith('#!'));
   let isFound = isProgram(place);
   walk(place, (path) => {
     isFound ||= isProgram(join(place, path));

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings, uploadsPattern } from './app-files.ts';
+import { hasLinkAbove, isInside, isPlaceholder, isSqlite, sqliteEndings, uploadsPattern } from './app-files.ts';
 import { type Changes, readPresent, realOf, statOf } from './changes.ts';
 import { actingUid, runProgram, serviceError, tryProgram } from './machine.ts';
 
@@ -150,8 +150,16 @@ export class SharedFiles {
       }
       if (place === folder) continue;
       this.#changes.makeFolder(dirname(own));
-      this.#changes.link(own, home);
+      this.#changes.link(own, this.#targetFor(path));
     }
+  }
+
+  /** The app may save a file by rename, which replaces its link. So other releases go through that link, and a rollback finds the content. */
+  #targetFor(path: string): string {
+    const [home, used] = [this.homeOf(path), join(this.#places.current, path)];
+    const isLinked = statOf(used)?.isSymbolicLink() === true && readlinkSync(used) === home;
+    const isRelease = this.#places.releases.includes(this.#places.current);
+    return isLinked && isRelease && statOf(home)?.isFile() && !isSqlite(home) ? used : home;
   }
 
   /** The user cannot move or write what root has put into a release, but can replace it with a copy. */
