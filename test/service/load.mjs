@@ -5,10 +5,12 @@ import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createSecureContext } from 'node:tls';
 
 const [url, file] = process.argv.slice(2);
 const { Agent, request } = url.startsWith('https:') ? https : http;
-const agent = new Agent({ keepAlive: true });
+// Node would read all trusted certificates again for each connection, which takes longer than the time between two requests.
+const agent = new Agent({ keepAlive: true, secureContext: createSecureContext() });
 const idle = [];
 const failures = [];
 const visits = [];
@@ -34,7 +36,8 @@ async function visit(method) {
 await visit('GET');
 writeFileSync(file, '');
 for (const beganMs = performance.now(); existsSync(file); await sleep(5)) {
-  while (visits.length < (performance.now() - beganMs) / 10)
+  const due = (performance.now() - beganMs) / 10;
+  while (visits.length < due)
     visits.push(visit(visits.length % 2 === 0 ? 'GET' : 'POST').catch((error) => failures.push(error.message)));
 }
 await Promise.all(visits);
