@@ -1,5 +1,5 @@
 // `node load.mjs <url> <file>`: users visit the README's app 100 times a second, from when this makes the file until it is deleted.
-// A request is sent when it is due, by a new user if all others wait. Half are POSTs, which no proxy repeats.
+// A request is sent when it is due, by a new user if all others wait, up to `usersMax`. Half are POSTs, which no proxy repeats.
 import { existsSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -11,10 +11,12 @@ const [url, file] = process.argv.slice(2);
 const { Agent, request } = url.startsWith('https:') ? https : http;
 // Node would read all trusted certificates again for each connection, which takes longer than the time between two requests.
 const agent = new Agent({ keepAlive: true, secureContext: createSecureContext() });
+/** More than nginx takes with Debian's settings. Without a limit, a busy machine would never catch up. */
+const usersMax = 500;
 const idle = [];
 const failures = [];
 const visits = [];
-let slowestMs = 0;
+let [slowestMs, due, waiting] = [0, 0, 0];
 
 async function visit(method) {
   const user = idle.shift() ?? { cookie: '', visits: 0 };
@@ -36,9 +38,12 @@ async function visit(method) {
 await visit('GET');
 writeFileSync(file, '');
 for (const beganMs = performance.now(); existsSync(file); await sleep(5)) {
-  const due = (performance.now() - beganMs) / 10;
-  while (visits.length < due)
-    visits.push(visit(visits.length % 2 === 0 ? 'GET' : 'POST').catch((error) => failures.push(error.message)));
+  for (const dueNow = (performance.now() - beganMs) / 10; due < dueNow; due += 1) {
+    if (waiting >= usersMax) continue;
+    waiting += 1;
+    const visiting = visit(visits.length % 2 === 0 ? 'GET' : 'POST').catch((error) => failures.push(error.message));
+    visits.push(visiting.finally(() => waiting--));
+  }
 }
 await Promise.all(visits);
 agent.destroy();
