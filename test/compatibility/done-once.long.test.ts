@@ -34,7 +34,7 @@ test.each([
 ])('an app that replaces its server %s is told to restart the other nodes', async (_, GAP_MS) => {
   const cluster = await startCluster({ app: appOf('setup'), nodes: 2, env: { GAP_MS } });
   const finished = await (await fetch(cluster.url, { method: 'POST' })).text();
-  const advice = new RegExp(`but not in ${finished === 'n1' ? 'n2' : 'n1'}\\..*limpet restart --rolling`);
+  const advice = new RegExp(`but not in ${finished === 'n1' ? 'n2' : 'n1'}\\..*limpet restart now`);
   await waitUntil(() => advice.test(cluster.output()));
   expect(await operate(cluster, 'status')).toMatch(advice);
   expect(await operate(cluster, 'restart', '--rolling')).not.toContain('note:');

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
@@ -5,7 +6,11 @@ import { counterApp, startCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const asMacos = { NODE_OPTIONS: `--import=${fileURLToPath(new URL('../fixtures/as-macos.mjs', import.meta.url))}` };
+const asMacos = {
+  NODE_OPTIONS: `--import=${fileURLToPath(new URL('../fixtures/as-macos.mjs', import.meta.url))}`,
+  // A Node with shared libraries finds them through /proc.
+  LD_LIBRARY_PATH: join(process.execPath, '../../lib'),
+};
 
 /** In a mount namespace of its own, where /proc is empty. */
 const withoutProc = (command: readonly string[]): readonly string[] => [

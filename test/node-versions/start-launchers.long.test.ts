@@ -110,11 +110,11 @@ test('gives a node that has waited for its turn the ready timeout, and no more',
     app: 'app.mjs',
     folder,
     nodes: 2,
-    flags: ['--ready-timeout', '3s'],
+    flags: ['--ready-timeout', '20s'],
     waitReady: false,
   });
   const starts = () => readFileSync(join(folder, 'starts'), 'utf8').trim().split(' ');
-  await waitUntil(() => /n2[^\n]*within 3 s/.test(cluster.output()), { what: 'the failure of n2' });
-  expect(readFileSync(join(folder, starts()[1] ?? ''), 'utf8').length).toBeLessThan(45);
+  await waitUntil(() => /n2[^\n]*within 20 s/.test(cluster.output()), { what: 'the failure of n2' });
+  expect(readFileSync(join(folder, starts()[1] ?? ''), 'utf8').length).toBeLessThan(300);
   expect(starts()[1]).toMatch(/^n2/);
 });

@@ -68,10 +68,10 @@ describe('a migration that outlasts --ready-timeout', () => {
   test('is killed in the end if the app does not react, and the start fails with that cause', async () => {
     const folder = temporaryFolder();
     mark({ folder }, 'pending');
-    const cluster = await startCluster({ app, folder, nodes: 2, flags: ['--ready-timeout', '3s'], waitReady: false });
+    const cluster = await startCluster({ app, folder, nodes: 2, flags: ['--ready-timeout', '15s'], waitReady: false });
     expect([await cluster.ended(), startsOf(cluster)]).toEqual([1, ['n1']]);
     expect(cluster.events.find(({ event }) => event === 'all-failed')?.['reason']).toMatch(
-      /--ready-timeout\)\. Limpet killed it 3 s after SIGTERM.*check that migration and its lock/,
+      /--ready-timeout\)\. Limpet killed it 15 s after SIGTERM.*check that migration and its lock/,
     );
   });
 

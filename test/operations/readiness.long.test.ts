@@ -73,9 +73,9 @@ describe('--ready-path', () => {
   });
 
   test('is named when the app never passes it', async () => {
-    const flags = ['--ready-path', '/missing', '--ready-timeout', '3s'];
+    const flags = ['--ready-path', '/missing', '--ready-timeout', '15s'];
     const cluster = await startCluster({ app, nodes: 1, flags, waitReady: false });
-    await waitUntil(() => count(cluster, 'respond to /missing with a status from 200 to 399 within 3 s') > 0);
+    await waitUntil(() => count(cluster, 'respond to /missing with a status from 200 to 399 within 15 s') > 0);
   });
 });
 

@@ -7,7 +7,7 @@ import { runLimpet } from '../support/command.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
 import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/takeover.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { hangMs, statusEveryMs, waitUntil } from '../support/wait-until.ts';
 
 const modesOf = async (cluster: SpawnedCluster) =>
   (await cluster.status()).nodes.map(({ id, mode }) => `${id} ${mode}`);
@@ -59,9 +59,11 @@ test('supervisor killed in the middle of a rolling restart under load: it is fin
   });
   await killSupervisor(first);
   await restart;
-  const second = await startAgain(first);
+  const second = await startAgain(first, { waitReady: false });
+  await waitUntil(() => eventOf(second, 'ready'), { what: 'the second start' });
   await waitUntil(async () => (await pidsOf(second)).every((pid) => pid !== null && !before.includes(pid)), {
-    timeout: 60_000,
+    timeout: before.length * hangMs,
+    every: statusEveryMs,
     what: 'every worker to be a new one',
   });
   await second.settled();

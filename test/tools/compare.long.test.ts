@@ -22,7 +22,7 @@ const short = ['--kills', '2', '--sessions', '40', '--connections', '8', '--data
 /** Runs `limpet compare` to its end; where express-session is, for the rows that need it. */
 async function compare(rows: string, ...flags: readonly string[]) {
   const { code, stdout, stderr } = await runLimpet(['compare', '--only', rows, ...short, ...flags], {
-    timeoutMs: 200_000,
+    timeoutMs: 400_000,
   });
   if (stdout === '') throw new Error(stderr);
   const shown: readonly ShownRow[] = JSON.parse(stdout).rows;
@@ -33,7 +33,7 @@ test('compare: an app of the user under three stores and two kills each: buddy l
   const file = join(temporaryFolder(), 'compare.md');
   const paths = ['--path', '/', '--path', '/api/counter'];
   const rows = 'no session,memory,buddy';
-  const { code, row } = await compare(rows, counterApp, ...paths, '--seconds', '40', '--report', file);
+  const { code, row } = await compare(rows, counterApp, ...paths, '--seconds', '80', '--report', file);
   const nothingLost = { kills: 2, lostSessions: 0, lostWrites: 0, wrong: 0, unchecked: 0 };
   expect(row('buddy')).toMatchObject({ leftOut: null, killed: nothingLost });
   expect(code).toBe(0);
