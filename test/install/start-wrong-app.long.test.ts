@@ -51,12 +51,10 @@ test.each(wrong)('start: an app that %s: says why, gives up, exit 1, no process 
 });
 
 test('start: an app that throws at start: each node tries 5 times, its own error is shown once', async () => {
-  const { events } = clusterOf('throws');
+  const { events, ended } = clusterOf('throws');
+  await ended();
   const shown = events.filter(({ event, msg }) => !event && String(msg).includes('Error: no database today'));
-  expect(
-    shown.map(({ level }) => level),
-    clusterOf('throws').output(),
-  ).toEqual(['info']);
+  expect(shown.map(({ level }) => level)).toEqual(['info']);
   const starts = events.filter(({ event }) => event === 'start-failed' || event === 'node-failed');
   expect(starts.filter(({ node }) => node === 'n1')).toHaveLength(5);
   expect(starts.filter(({ node }) => node === 'n2')).toHaveLength(5);

@@ -13,7 +13,8 @@ const shownMax = 200;
 
 /**
  * Deduplicates startup errors, so that four nodes that fail five times show the error once. A worker's output is held back briefly until it
- * is ready, and dropped if the start fails with text that was already shown. The comparison ignores numbers (pids, times, node names).
+ * is ready, and dropped if the start fails with text that was already shown. The comparison ignores numbers (pids, times, node
+ * names), and Node's own stack frames, which depend on the timing of a start.
  */
 export class StartOutput {
   readonly #shown = new Set<string>();
@@ -32,7 +33,7 @@ export class StartOutput {
   }
 
   #isNew(words: string): boolean {
-    const key = words.replace(/\d+/g, '#');
+    const key = words.replace(/^ +at .*\bnode:.*\n?/gm, '').replace(/\d+/g, '#');
     if (this.#shown.has(key)) return false;
     if (this.#shown.size < shownMax) this.#shown.add(key);
     return true;

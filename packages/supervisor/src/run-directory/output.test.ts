@@ -281,6 +281,18 @@ describe('output of a start', () => {
     held.release();
   });
 
+  test("shows a failure once although Node's own frames in its stack differ", () => {
+    const shown: string[] = [];
+    const output = new StartOutput((_, line) => shown.push(line));
+    const frame = '    at process.processTicksAndRejections (node:internal/process/task_queues:104:5)';
+    for (const frames of [[], [frame]]) {
+      const held = output.begin('n1');
+      for (const line of ['Error: no ledger', ...frames, '']) held.line(line);
+      held.fail();
+    }
+    expect(shown).toEqual(['Error: no ledger', '']);
+  });
+
   test('shows a failure with different text too', () => {
     const shown: string[] = [];
     const output = new StartOutput((_, line) => shown.push(line));
