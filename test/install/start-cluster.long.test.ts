@@ -68,6 +68,6 @@ test('startCluster: status() counts a new session of a quiet site, although it c
     while (cluster.status().nodes.every(({ sessions }) => sessions.primary === 0)) await sleep(20);
     await cluster.stop();
   `);
-  const env = { NODE_OPTIONS: `-r "${join(root, 'test/fixtures/no-idle-turns.cjs')}"` };
+  const env = { NODE_OPTIONS: `-r "${join(root, 'test/fixtures/clocks/no-idle-turns.cjs')}"` };
   expect(await runCommand('node', ['program.mjs'], { folder, env, timeoutMs: 200_000 })).toMatchObject({ code: 0 });
 });

@@ -28,7 +28,7 @@ function waitUntilAsleep(pids: readonly number[], act: () => unknown = () => {})
   return waitUntil(isAsleep, { what: 'the cluster to become idle' });
 }
 
-const noIdleTurns = `-r "${fileURLToPath(new URL('../fixtures/no-idle-turns.cjs', import.meta.url))}"`;
+const noIdleTurns = `-r "${fileURLToPath(new URL('../fixtures/clocks/no-idle-turns.cjs', import.meta.url))}"`;
 
 describe.runIf(process.platform === 'linux')('an idle cluster', () => {
   let cluster: SpawnedCluster;

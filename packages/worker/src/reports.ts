@@ -1,4 +1,5 @@
 import { url as inspectorUrl } from 'node:inspector';
+import { performance } from 'node:perf_hooks';
 import { beatMs, numberOf, type View } from '@limpet/core';
 import { every, processPace, watchUsage } from '@limpet/transport';
 import type { RunningRequests } from './admission/admission.ts';
