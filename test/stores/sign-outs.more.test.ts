@@ -155,7 +155,11 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machine
   );
 
   test('does not hold in that model if a cache is trusted without a lease', async () => {
-    expect((await runModel(1, { leaseMs: 3_600_000 })).wrong).toEqual(['an ended session was served']);
+    // A seed repeats the steps but not their timing, so a single run may miss the fault.
+    let wrong: readonly string[] = [];
+    for (let seed = 1; seed <= 8 && wrong.length === 0; seed += 1)
+      ({ wrong } = await runModel(seed, { leaseMs: 3_600_000 }));
+    expect(wrong).toEqual(['an ended session was served']);
   });
 
   async function startMachines(...more: string[]) {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fetchOnce } from '../support/client.ts';
 import type { SpawnedCluster } from '../support/cluster.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
@@ -48,7 +49,7 @@ export async function seenOf({ url }: SpawnedCluster, prefix: string): Promise<r
 }
 
 export async function readMetric({ adminUrl }: SpawnedCluster, name: string): Promise<number> {
-  const lines = (await fetchOnce(`${adminUrl}/metrics`)).body.split('\n');
+  const lines = (await fetchAdmin(adminUrl, '/metrics')).body.split('\n');
   return lines.reduce((sum, line) => sum + (line.startsWith(`${name}{`) ? Number(line.split(' ').at(-1)) : 0), 0);
 }
 
