@@ -103,9 +103,10 @@ describe('a process that ends', () => {
     expect(await expectSame(hosts, stopWith('SIGINT'))).toEqual(['app: SIGINT', 'app: beforeExit', 'app: exit']);
   });
 
-  test('gets SIGTERM if it listens for both signals, and may raise it again', async () => {
+  test('gets SIGTERM if it listens for both signals, and runs its listeners for exit if it raises it again', async () => {
     const hosts = await startBoth('ending.mjs', { appArguments: ['SIGINT,SIGTERM', 'raise'] });
-    await expectDifference('signals', hosts, stopWith('SIGINT'), { node: ['app: SIGINT'], limpet: ['app: SIGTERM'] });
+    const limpet = ['app: SIGTERM', 'app: exit'];
+    await expectDifference('signals', hosts, stopWith('SIGINT'), { node: ['app: SIGINT'], limpet });
   });
 
   test('is started again after it has exited', async () => {
