@@ -28,7 +28,7 @@ const listSides = () => ({
 
 /** The only side that is not sticky, apart from `node:cluster`. */
 export const leastConnSide = {
-  'nginx, least_conn': () => startProxy('nginx', false, startLeastConnNginx({ file })),
+  'nginx with least_conn': () => startProxy('nginx', false, startLeastConnNginx({ file })),
 };
 
 /**
