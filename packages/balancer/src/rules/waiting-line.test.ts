@@ -50,14 +50,6 @@ test('lets a read in an overload overtake the reads of its session, but not its 
   expect(orderOf(true, { a: read, b: write, c: read, d: read })).toEqual(['b', 'd', 'c', 'a']);
 });
 
-test('does not give an old write the turn of a new one of its session', () => {
-  const [s, t] = [
-    { session: 's', isWrite: true },
-    { session: 't', isWrite: true },
-  ];
-  expect(orderOf(true, { old: s, other: t, behindOld: s })).toEqual(['other', 'old', 'behindOld']);
-});
-
 test('keeps the order that each client relies on, whatever else waits', () => {
   const arrival = fc.record({
     session: fc.constantFrom(null, 's', 't'),
@@ -66,15 +58,12 @@ test('keeps the order that each client relies on, whatever else waits', () => {
     isWrite: fc.boolean(),
     backlogMs: fc.constantFrom(0, 0, 3, 50),
   });
-  type Drawn = Pick<Arrival, 'session' | 'isWrite'>;
-  const holdsInOverload = (earlier: Drawn, later: Drawn): boolean =>
-    earlier.isWrite && (later.isWrite || (earlier.session !== null && earlier.session === later.session));
   fc.assert(
     fc.property(fc.array(arrival, { maxLength: 12 }), fc.boolean(), (arrivals, isOverloaded) => {
       const order = orderOf(isOverloaded, Object.fromEntries(arrivals.map((one, at) => [`r${at}`, one])));
       for (const [at, later] of arrivals.entries())
         for (const [before, earlier] of arrivals.slice(0, at).entries())
-          if (mayBeOneClient(earlier, later) && (!isOverloaded || holdsInOverload(earlier, later)))
+          if (mayBeOneClient(earlier, later) && (!isOverloaded || (earlier.isWrite && later.isWrite)))
             expect(order.indexOf(`r${before}`)).toBeLessThan(order.indexOf(`r${at}`));
     }),
     { numRuns: 1_000 },

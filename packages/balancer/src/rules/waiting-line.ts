@@ -104,12 +104,9 @@ export class WaitingLine<Item> {
     let next = this.#newest;
     const isPatientsTurn = this.#sent % patientEvery === 0 && this.waitMs(nowMs) > patientMs;
     if (!isOverloaded || next === null || isPatientsTurn) return this.#oldest;
-    if (this.#anonymousWrites === 0) {
-      // Serving the earlier write in its place would spend the turn on a client that is about to give up.
-      while (next.older !== null && this.#followsOwnWrite(next)) next = next.older;
-      return next;
-    }
-    if (next.arrival.session === null && !next.arrival.isWrite) return next;
+    const { session, isWrite } = next.arrival;
+    if (session === null && !isWrite) return next;
+    if (session !== null && this.#anonymousWrites === 0) return this.#writes.get(session)?.[0] ?? next;
     for (let older = next.older; older !== null; older = older.older)
       if (mustFollow(next.arrival, older.arrival)) next = older;
     return next;
@@ -137,12 +134,6 @@ export class WaitingLine<Item> {
     const all = [...this.#urgent];
     for (let waiter = this.#oldest; waiter !== null; waiter = waiter.newer) all.push(waiter);
     return all;
-  }
-
-  #followsOwnWrite(waiter: Waiter<Item>): boolean {
-    const { session } = waiter.arrival;
-    const first = session === null ? undefined : this.#writes.get(session)?.[0];
-    return first !== undefined && first !== waiter && !overtakes(waiter, first);
   }
 
   #addWrite(waiter: Waiter<Item>): void {
