@@ -16,7 +16,7 @@ interface Sequence {
 
 /** The end of the present turn proves nothing, because the missing request may have been written after the turn began. */
 const quietTurnsMin = 2;
-/** Waiting requests make a balancer open connections, so these may never pause. No request is behind so many that carry none. */
+/** Ends the wait if connections keep coming. A balancer opens fewer empty connections than this ahead of a request. */
 const turnsMax = 40;
 /** Each balancer that has ended leaves a sender behind. */
 const sendersMax = 1_000;
