@@ -53,8 +53,8 @@ class ProgramRun {
   readonly #isReference: boolean;
   readonly #transport = keptConnections();
   readonly #users = new Map<string, User>();
-  /** Keys that the store of @fastify/session cannot clear between programs are unique. */
-  readonly #suffix = `-${programCount}`;
+  /** Keys that the store of @fastify/session cannot clear between programs are unique. A random session id must not end like them. */
+  readonly #suffix = `-run-${programCount}`;
   readonly #sids: string[] = [];
   readonly #seen: unknown[] = [];
 
