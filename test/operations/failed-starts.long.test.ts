@@ -6,6 +6,7 @@ import { fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../apps/starting/migrating.cjs', import.meta.url));
@@ -35,7 +36,7 @@ describe('code that cannot start', () => {
     expect(await run(cluster, 'undrain', 'n3')).toMatchObject(failure('n3 does not start: Error: no such table'));
     expect([(await pidsOf(cluster))[1], (await fetchOnce(cluster.url)).status]).toEqual([second, 200]);
     // The app's error may contain secrets.
-    expect((await fetchOnce(`${cluster.adminUrl}/api/status`)).body).not.toContain('no such table');
+    expect((await fetchAdmin(cluster.adminUrl, '/api/status')).body).not.toContain('no such table');
 
     unmark(cluster, 'throws');
     expect(await operate(cluster, 'restart')).toContain('all nodes were restarted');

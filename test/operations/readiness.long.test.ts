@@ -6,6 +6,7 @@ import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../apps/starting/booting.cjs', import.meta.url));
@@ -86,7 +87,7 @@ describe('a rolling restart without --ready-path', () => {
     const stop = visit(cluster);
     // Both old workers have seen the file, and the balancer has reported their responses.
     await waitUntil(async () => {
-      const { body } = await fetchOnce(`${cluster.adminUrl}/metrics`);
+      const { body } = await fetchAdmin(cluster.adminUrl, '/metrics');
       for (const [, node] of body.matchAll(/^limpet_requests_total\{.*"(n\d)".*\} [1-9]/gm)) served.add(node);
       return served.size === 2;
     });

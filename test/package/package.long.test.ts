@@ -14,10 +14,11 @@ import { fileURLToPath } from 'node:url';
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
 import { publint } from 'publint';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Client, fetchOnce } from '../support/client.ts';
+import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { registryEnv, runCommand } from '../support/command.ts';
 import { readmeApp } from '../support/docs/readme-app.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -155,9 +156,9 @@ test('package: installed with express, it loads both ways, is started by npx, an
       flags: ['--keep-sessions', 'off'],
       through: ([, , ...args]) => ['npx', 'limpet', ...args],
     });
-    const page = await fetchOnce(cluster.adminUrl);
+    const page = await fetchAdmin(cluster.adminUrl);
     const program = /src="\.(\/assets\/[^"]+\.js)"/.exec(page.body)?.[1];
-    expect((await fetchOnce(`${cluster.adminUrl}${program}`)).status).toBe(200);
+    expect((await fetchAdmin(cluster.adminUrl, program)).status).toBe(200);
     const client = new Client(cluster.url);
     expect((await client.get('/')).body).toBe('visit 1\n');
     const home = await waitUntil(async () =>
