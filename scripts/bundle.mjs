@@ -39,6 +39,21 @@ const registry = {
   },
 };
 
+/**
+ * An import of `node:http` reads all its exports. From Node 22 on, one of them is `WebSocket`, for which Node loads all of undici. So the
+ * bundle takes only what it uses. The build fails if a module imports another name.
+ */
+const httpWithoutUndici = {
+  name: 'http-without-undici',
+  setup(context) {
+    const names = 'Agent, createServer, get, IncomingMessage, METHODS, request, Server, ServerResponse, STATUS_CODES';
+    context.onResolve({ filter: /^node:http$/ }, () => ({ path: 'http', namespace: 'builtin' }));
+    context.onLoad({ filter: /^http$/, namespace: 'builtin' }, () => ({
+      contents: `export const { ${names} } = process.getBuiltinModule('node:http');`,
+    }));
+  },
+};
+
 const { outputFiles } = await build({
   entryPoints: Object.entries(modules).map(([name, path]) => ({ in: join(root, 'packages', path), out: name })),
   outdir: bundle,
@@ -52,7 +67,7 @@ const { outputFiles } = await build({
   charset: 'utf8',
   sourcemap: 'linked',
   legalComments: 'none',
-  plugins: [registry],
+  plugins: [httpWithoutUndici, registry],
   write: false,
   logLevel: 'warning',
 });
