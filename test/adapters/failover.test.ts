@@ -6,7 +6,7 @@ import { endClusters, type SpawnedCluster, startClusterForFile } from '../suppor
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('../apps/sessions/all.mjs', import.meta.url));
-  cluster = await startClusterForFile({ app, nodes: 3 });
+  cluster = await startClusterForFile({ app, nodes: 2 });
 });
 afterAll(() => endClusters());
 

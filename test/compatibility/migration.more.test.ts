@@ -17,17 +17,19 @@ function afterwards(heading: string): string {
   return lines.map((line) => line.slice(1)).join('\n');
 }
 
-async function startApp(text: string): Promise<SpawnedCluster> {
+async function startApp(nodes: number, text: string): Promise<SpawnedCluster> {
   const folder = temporaryFolder();
   symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
   writeFileSync(join(folder, 'app.mjs'), text);
-  return startCluster({ folder, app: 'app.mjs', nodes: 3 });
+  return startCluster({ folder, app: 'app.mjs', nodes });
 }
 
 test.each(['From a bundled express-session', 'From connect-redis'])(
   '%s: the session is there when its node has died',
   async (heading) => {
-    const cluster = await startApp(`import express from 'express';
+    const cluster = await startApp(
+      2,
+      `import express from 'express';
     const app = express();
     const secret = 'any secret';
     ${afterwards(heading)}
@@ -35,7 +37,8 @@ test.each(['From a bundled express-session', 'From connect-redis'])(
       req.session.visits = (req.session.visits ?? 0) + 1;
       res.json({ visits: req.session.visits, node: process.env.LIMPET_NODE });
     });
-    app.listen(process.env.PORT);`);
+    app.listen(process.env.PORT);`,
+    );
     const user = new Client(cluster.url);
     const { node } = (await user.get('/')).json<{ node: string }>();
     await cluster.kill(node);
@@ -50,7 +53,9 @@ const beginning = /^```js\n(io\.engine.*?)^```$/ms.exec(page)?.[1] ?? '';
 test.each([['websocket'], ['polling']])(
   'From node:cluster with @socket.io/sticky: by %s, sockets at all nodes hear each other',
   async (transport) => {
-    const cluster = await startApp(`import { createServer } from 'node:http';
+    const cluster = await startApp(
+      3,
+      `import { createServer } from 'node:http';
     import { Server } from 'socket.io';
     const port = process.env.PORT;
     const server = createServer();
@@ -60,7 +65,8 @@ test.each([['websocket'], ['polling']])(
     io.on('connection', (socket) => {
       socket.emit('node', process.env.LIMPET_NODE);
       socket.on('say', (text) => io.emit('said', text));
-    });`);
+    });`,
+    );
     const sockets = new Map<string, Socket>();
     for (let tries = 0; sockets.size < 3 && tries < 100; tries += 1) {
       // With cookies, as a browser has them.

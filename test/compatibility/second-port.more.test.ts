@@ -56,7 +56,7 @@ test('second port: open at one node where the app asked for it, told in one line
   expect(linesAbout(cluster, mail)).toEqual([['n1', open]]);
 
   expect(await firstOf(streams)).toBe('stream of n1');
-  expect(await echoOf(mail)).toBe('datagram of n1');
+  expect(await waitUntil(() => echoOf(mail))).toBe('datagram of n1');
 
   // Another program has the second one: told once, and taken as soon as it is free.
   const taken = `limpet: port ${metrics} of the app cannot be opened: another program has it`;

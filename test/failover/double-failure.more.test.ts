@@ -5,7 +5,7 @@ import { createUsers } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('no buddy, two nodes die at once: fresh sessions, and the count of the lost equals the truth', async () => {
-  const cluster = await startCluster({ flags: ['--copies', '1'] });
+  const cluster = await startCluster({ nodes: 3, flags: ['--copies', '1'] });
   expect(cluster.events.find(({ event }) => event === 'ready')?.msg).toContain('sessions die with their node');
   const users = await createUsers(cluster.url, 200);
   await quiet(cluster, 200);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get, type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -75,13 +75,13 @@ describe('limpet stop', () => {
 
 describe('a signal to all processes', () => {
   /** The app's cleanup takes a moment, and its preload exits at once, as a tracing agent does. */
-  const cleaningApp = (method: string, signal: string) => `import { appendFileSync } from 'node:fs';
+  const cleaningApp = (method: string, signal: string) => `import { appendFileSync, existsSync } from 'node:fs';
     import { createServer } from 'node:http';
     const note = (text) => appendFileSync('notes', text + ' ');
     const server = createServer((req, res) => req.resume().on('end', () => res.end('saved'))).listen(process.env.PORT);
     process.${method}('${signal}', () => {
       note('begun');
-      server.close(() => setTimeout(() => (note('ended'), process.exit(0)), 300));
+      server.close(() => setInterval(() => existsSync('hold') || (note('ended'), process.exit(0)), 300));
     });`;
 
   async function startCleaning(method: string, signal: string, preload = '') {
@@ -120,9 +120,16 @@ describe('a signal to all processes', () => {
     'lets a cleanup with %s end that has begun before the supervisor got its signal',
     async (method) => {
       const { cluster, notes } = await startCleaning(method, 'SIGTERM');
+      const hold = join(cluster.folder, 'hold');
+      writeFileSync(hold, '');
       await cluster.kill('n1', 'SIGTERM');
       await waitUntil(() => notes() !== '', { what: 'the cleanup' });
-      expect(await cluster.stop()).toBe(0);
+      const stopped = cluster.stop();
+      await waitUntil(() => cluster.events.some(({ event }) => event === 'stopping'), { what: 'the stop' });
+      // Time for a second signal, which must not come.
+      await spanOf(300);
+      rmSync(hold);
+      expect(await stopped).toBe(0);
       expect(notes()).toBe('begun ended ');
     },
   );

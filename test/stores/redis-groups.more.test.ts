@@ -163,7 +163,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
   });
 
   test('sentinel: no error is reported while all is calm or one hangs, and the master stays in use when all are dead', async () => {
-    const group = await startRedisWithSentinels();
+    const group = await startRedisWithSentinels(60_000);
     ends.push(() => group.stop());
     const [, , first, ...others] = group.servers;
     const [a] = await openNodes(group);

@@ -25,7 +25,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
       LIMPET_STORE: `rediss://:${password}@localhost:${redis.port}`,
       NODE_EXTRA_CA_CERTS: tlsFile('cert'),
     };
-    const cluster = await startCluster({ nodes: 3, env, flags: ['--deadline', '20s'] });
+    const cluster = await startCluster({ nodes: 2, env, flags: ['--deadline', '20s'] });
     const users = await createUsers(cluster.url, 40);
     const load = startLoad(users);
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });

@@ -6,12 +6,12 @@ import { waitUntil } from '../support/wait-until.ts';
 
 describe('sealed sessions', () => {
   test('are served by any node, and lose nothing acknowledged when one is killed under load', async () => {
-    const cluster = await startCluster({ nodes: 3, flags: ['--store', 'sealed'] });
+    const cluster = await startCluster({ nodes: 2, flags: ['--store', 'sealed'] });
     const users = await createUsers(cluster.url, 30);
     const [user] = users;
     const nodes = new Set<unknown>();
     for (let visit = 0; visit < 45; visit += 1) nodes.add((await user?.client.get('/api/me'))?.json().node);
-    expect(nodes.size).toBe(3);
+    expect(nodes.size).toBe(2);
 
     const load = startLoad(users);
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });

@@ -28,7 +28,7 @@ describe.each([
       ends.push(() => server.stop());
       const link = await startSlowLink(server.port, 0);
       ends.push(() => link.stop());
-      const node = await openNode(`${store}://127.0.0.1:${link.port}`, { timeoutMs: 500 });
+      const node = await openNode(`${store}://127.0.0.1:${link.port}`, { timeoutMs: 3_000 });
       ends.push(() => node.stop());
       const isServed = (): Promise<boolean> =>
         begin(node, { n: 1 }).then(

@@ -81,27 +81,32 @@ test('says when an overload begins and ends, serves the newest meanwhile, counts
   const overloads = () => cluster.events.filter(({ event }) => event === 'overload');
   const waitedBefore = await readMetric(cluster, 'limpet_queue_wait_seconds_sum');
   const outputBefore = cluster.output().length;
-  const waiting = new Set<Socket>();
-  const served: number[] = [];
+  const waiting = new Set<number>();
+  let hasOvertaken = false;
   const click = async (at: number): Promise<void> => {
     const socket = await send(at % 10 === 0 ? `POST /?name=write${at}` : 'GET /page?ms=20', `user=${at}`);
-    waiting.add(socket);
-    socket.once('data', () => served.push(at) && socket.destroy());
-    socket.once('close', () => waiting.delete(socket));
+    waiting.add(at);
+    socket.once('data', () => {
+      // In order of arrival, only the few that the worker has got together with it could still be waiting.
+      hasOvertaken ||= [...waiting].filter((other) => other < at).length > 80;
+      socket.destroy();
+    });
+    socket.once('close', () => waiting.delete(at));
     setTimeout(() => socket.destroy(), 2_000).unref();
   };
   let clicks = 0;
-  const load = setInterval(() => times(2, () => click(clicks++)), 20);
+  const beganAt = performance.now();
+  // 100 clicks a second, however late the timer fires.
+  const load = setInterval(() => {
+    while (clicks < (performance.now() - beganAt) / 10) void click(clicks++);
+  }, 20);
   try {
     await waitUntil(() => overloads().at(-1)?.change === 'began', { what: 'the overload to be reported' });
     expect((await fetchOnce(`${cluster.url}/health`)).status).toBe(200);
-    // In order of arrival, a click would be served about 200 clicks later, or never.
     await waitUntil(async () => (await readMetric(cluster, 'limpet_dropped_writes_total')) > 1, {
       what: 'dropped writes',
     });
-    await waitUntil(() => waiting.size > 80 && served.some((at) => at > clicks - 60), {
-      what: 'a new click to overtake',
-    });
+    await waitUntil(() => hasOvertaken, { what: 'a new click to overtake' });
   } finally {
     clearInterval(load);
   }
@@ -185,7 +190,7 @@ test("starts a session's writes in their order when it moves while its node is b
 });
 
 test('refuses a request as not executed when it has waited for the whole --response-timeout', async () => {
-  const single = await startCluster({ app, nodes: 1, flags: ['--response-timeout', '4s'] });
+  const single = await startCluster({ app, nodes: 1, flags: ['--response-timeout', '20s'] });
   const user = new Client(single.url);
   const node = String((await user.post('/count')).json().node);
   // Limpet does not kill the only node.

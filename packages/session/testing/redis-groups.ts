@@ -94,8 +94,8 @@ export async function startRedisCluster(): Promise<RedisGroup> {
   };
 }
 
-/** A master and a replica, and three Sentinels that replace a master that is silent for half a second. */
-export async function startRedisWithSentinels(): Promise<RedisGroup> {
+/** A master and a replica, and three Sentinels that replace a master that is silent for `downAfterMs`. */
+export async function startRedisWithSentinels(downAfterMs = 500): Promise<RedisGroup> {
   const master = await startRedis(atOnce);
   const replica = await startRedis(['--replicaof', '127.0.0.1', String(master.port)]);
   await replicated([master]);
@@ -109,7 +109,7 @@ export async function startRedisWithSentinels(): Promise<RedisGroup> {
           'bind 127.0.0.1',
           `dir ${folder}`,
           `sentinel monitor shop 127.0.0.1 ${master.port} 2`,
-          'sentinel down-after-milliseconds shop 500',
+          `sentinel down-after-milliseconds shop ${downAfterMs}`,
           'sentinel failover-timeout shop 3000',
         ];
         writeFileSync(file, `${lines.join('\n')}\n`);

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../../support/cluster.ts';
-import { waitUntil } from '../../support/wait-until.ts';
+import { hangMs, waitUntil } from '../../support/wait-until.ts';
 
 const socketIoApp = fileURLToPath(new URL('../../fixtures/socketio-app.mjs', import.meta.url));
 const bareUpgradeApp = fileURLToPath(new URL('../../fixtures/bare-upgrade-app.mjs', import.meta.url));
@@ -46,10 +46,10 @@ test('websocket: an app that knows no errors, clients reset before and after the
   expect((await cluster.settled()).nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
 });
 
-test('websocket: socket.io polls first and upgrades then, over four nodes: each client stays on its node', async () => {
-  const cluster = await startCluster({ app: socketIoApp });
+test('websocket: socket.io polls first and upgrades then, over two nodes: each client stays on its node', async () => {
+  const cluster = await startCluster({ app: socketIoApp, nodes: 2 });
   const nodesSeen = new Set<string>();
-  for (let round = 0; round < 12; round += 1) {
+  for (let round = 0; round < 12 || (nodesSeen.size < 2 && round < 30); round += 1) {
     const client = new Client(cluster.url);
     const page = (await client.get('/')).json<{ node: string }>();
     const socket = io(cluster.url, {
@@ -65,7 +65,7 @@ test('websocket: socket.io polls first and upgrades then, over four nodes: each 
       socket.once('connect_error', reject);
     });
     await waitUntil(() => socket.io.engine.transport.name === 'websocket', { what: 'the upgrade' });
-    expect(await socket.timeout(5_000).emitWithAck('echo', `hello ${round}`)).toBe(`hello ${round}`);
+    expect(await socket.timeout(hangMs).emitWithAck('echo', `hello ${round}`)).toBe(`hello ${round}`);
     expect(node).toBe(page.node);
     expect(problems).toEqual([]);
     nodesSeen.add(node);

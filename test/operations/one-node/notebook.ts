@@ -25,13 +25,13 @@ export class Notebook {
     this.#flags = flags;
   }
 
-  static async start(flags: readonly string[] = []): Promise<Notebook> {
+  static async start(flags: readonly string[] = [], env = {}): Promise<Notebook> {
     const folder = temporaryFolder();
     for (const name of ['a', 'b']) {
       mkdirSync(join(folder, name));
       writeFileSync(join(folder, name, 'app.cjs'), code);
     }
-    return new Notebook(await startCluster({ app: 'a/app.cjs', nodes: 1, folder, flags }), flags);
+    return new Notebook(await startCluster({ app: 'a/app.cjs', nodes: 1, folder, flags, env }), flags);
   }
 
   /** What the processes have done, in order. */

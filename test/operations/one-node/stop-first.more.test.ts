@@ -1,6 +1,8 @@
+import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { inTurns, Notebook } from './notebook.ts';
 
+const stoppedWallClock = fileURLToPath(new URL('../../fixtures/clocks/stopped-wall-clock.cjs', import.meta.url));
 const flawless = { lost: [], statuses: [200] };
 
 describe('a deploy of a single node', () => {
@@ -18,7 +20,7 @@ describe('a deploy of a single node', () => {
   });
 
   test('keeps the old version if the new one does not start, and returns to it at limpet rollback', async () => {
-    const site = await Notebook.start();
+    const site = await Notebook.start([], { NODE_OPTIONS: `--require ${stoppedWallClock}` });
     const end = await site.use();
     site.mark('v2.throws');
     const tried = await site.run('deploy');
@@ -33,6 +35,7 @@ describe('a deploy of a single node', () => {
     const before = [...inTurns('v1', 'v2'), 'v1 starts'];
     expect(site.journal).toEqual(before);
 
+    site.cluster.supervisor.kill('SIGURG');
     const deploy = site.run('deploy', 'b/app.cjs', '--name', 'next');
     await site.untilStage('watch');
     expect((await site.run('rollback')).stdout).toMatch(/^note: requests have waited .*\nv1 serves all users again/m);

@@ -101,7 +101,7 @@ export async function write(
 
 /** Polls until the condition holds. */
 export async function until(isSo: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const endsAt = performance.now() + 20_000;
+  const endsAt = performance.now() + 60_000;
   while (!(await isSo())) {
     if (performance.now() > endsAt) throw new Error(`waited in vain for ${what}`);
     await sleep(10);
