@@ -93,7 +93,7 @@ const defaults = {
   hangKill: (value) => `${value}; never for a cluster's only node`,
   deadline: (value) => `${value}, and longer while no node is ready`,
   stopTimeout: () => '`6s`; `60s` in a service',
-  writeStall: () => 'one hour; 30 s in a shortage',
+  writeStall: () => 'one hour; 30 s while connections or memory are short',
   sessionLogBytes: () => 'a quarter of the memory',
   log: () => '`pretty` on a terminal, otherwise `json`',
 };

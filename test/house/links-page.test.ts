@@ -37,6 +37,10 @@ const releasedLinks = [
   ...['compatibility', 'errors', 'load-tests', 'migration', 'monitoring', 'production', 'sessions', 'stores'].map(
     (name) => `docs/${name}.md`,
   ),
+  'docs/compatibility.md#sqlite',
+  'docs/migration.md#from-pm2',
+  'docs/running.md#a-background-worker',
+  'docs/running.md#vite',
 ];
 
 describe('the links of the pages', () => {
@@ -81,7 +85,8 @@ describe('the package', () => {
     expect(linked).toContain('docs/limpet.service');
     expect(named).toContain('docs/monitoring.md');
     const isPacked = (target: string): boolean => packed.some((path) => `${path}/`.startsWith(`${target}/`));
-    expect([...new Set([...linked, ...named, ...releasedLinks])].filter((target) => !isPacked(target))).toEqual([]);
+    const released = releasedLinks.flatMap((link) => targetOf('README.md', link) ?? []);
+    expect([...new Set([...linked, ...named, ...released])].filter((target) => !isPacked(target))).toEqual([]);
     expect(isPacked('contributing')).toBe(false);
   });
 });

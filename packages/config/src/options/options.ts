@@ -120,7 +120,8 @@ const table = {
     takes: 'stop',
     means:
       'Number of nodes that are assigned to each session with --store buddy: its primary, and the buddies that can take it over.',
-    effect: 'With 1, a session ends when its node dies. With 2 or 3, sessions survive any number of crashes.',
+    effect:
+      'With 1, a session ends when its node dies. With 2 or 3, sessions survive the death of any number of workers.',
   },
   cookie: {
     field: 'cookieName' as const,

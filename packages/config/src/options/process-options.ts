@@ -82,7 +82,7 @@ export const lifecycleOptions = {
     byDefault: null,
     takes: 'now',
     means:
-      'Time that running requests have to finish when the cluster stops. Default: 6s, or a longer --drain-time if you set one.',
+      'Time that running requests have to finish when the cluster stops. Unless you set it, a longer --drain-time that you have set applies.',
     effect: "Keep it below the time after which your service manager kills Limpet: Docker's default is 10s.",
   },
   killTimeout: {

@@ -27,7 +27,7 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'How long the deploy takes. Limpet moves the users over this time, and rolls back if the new version fails in it. Default: 30s. With one node, leave it out if the app keeps data in memory or in files, because it starts the new process beside the old one.',
+      'How long Limpet watches the new version, and rolls it back if it fails. Default: 30s. Without --keep-old, the users move to the new version during this time. With one node, this flag starts the new process beside the old one, so leave it out if the app keeps data in memory or in files.',
     ),
     flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
     ...versionFlags,
@@ -98,7 +98,7 @@ export const rollback = clientCommand({
   usage: 'rollback [--json]',
   summary: 'goes back to the version that a deploy has kept, or is just replacing',
   about:
-    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy with --keep-old keeps the previous version, and during a deploy with one node. To end any other deploy that is under way, run limpet canary recall with the name of the new version. At any other time, deploy the old file again.',
+    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy with --keep-old keeps the previous version, and during a deploy with one node and without --over. To end any other deploy that is under way, run limpet canary recall with the name of the new version. At any other time, deploy the old file again.',
   examples: [['limpet rollback', 'within the time of --keep-old']],
   async run(call) {
     const ask = await connect(call);

@@ -53,7 +53,7 @@ const numbers = {
   '--kills': [30, 1, 1_000_000, 'Processes to kill. The exit code is 1 if time runs out first.'],
   '--requests': [0, 0, 1_000_000_000, 'Minimum number of requests. The exit code is 1 if time runs out first.'],
   '--seconds': [600, 1, 1_000_000, 'Time limit of the drill.'],
-  '--sessions': [200, 1, 100_000, 'Concurrent sessions. With tombstones the cluster holds up to four times as many.'],
+  '--sessions': [200, 1, 100_000, 'Concurrent sessions.'],
   '--connections': [50, 1, 4_096, 'Connections, each sending one request at a time.'],
   '--rate': [700, 1, 100_000, 'Maximum requests per second, over all connections.'],
 } satisfies NumberFlags;
@@ -65,7 +65,7 @@ export const drill: Command = {
   usage: "drill [file] [options] [-- the app's arguments]",
   summary: 'loads a cluster, kills its processes, and checks that nothing is lost',
   about:
-    'Starts a separate cluster with your app (or a tiny one), puts it under load, and kills, stops and blocks its processes one at a time. It checks that no acknowledged write is lost, no write is applied twice, no GET fails, and each session is linearizable. It prints a report and exits with 0 only if all checks pass.',
+    'Starts a separate cluster with your app (or a tiny one), puts it under load, and kills, stops and blocks its processes one at a time. It checks that no acknowledged write is lost, no write is applied twice, no GET fails, and every response shows the latest data of its session. It prints a report and exits with 0 only if all checks pass.',
   words: [0, 1],
   wordName: 'a file',
   options: passedOn,

@@ -237,7 +237,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
     samples: ({ failures }) => labelled('process', failures),
   },
   limpet_event_loop_lag_seconds: {
-    help: 'Longest delay of the event loop in the last 15 s or more. Under a light load, a delay counts once a request has waited 50 ms.',
+    help: 'Longest delay of the event loop in the last 15 s or more.',
     advice: 'While synchronous code blocks the loop, all requests of that process wait.',
     samples: per<number>(({ lagsMs }) => labelled('process', lagsMs))((ms) => ms / 1_000),
   },
