@@ -1,6 +1,6 @@
 // What an ordinary site costs: it has collected many sessions, and gets a few clicks a second. Limpet and the peer run the same unchanged
 // Express app at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,500000), NODES (4), RATE (5),
-// SETTLE_SECONDS (60) and QUIET_SECONDS (60) change the setup. Linux only.
+// SETTLE_SECONDS (60), QUIET_SECONDS (60) and ROUNDS (3) change the setup. Linux only.
 import { Agent } from 'node:http';
 import { exchange, residentMb, usageOf } from '../cluster.mjs';
 import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
@@ -11,6 +11,7 @@ const nodes = Number(process.env.NODES ?? 4);
 const rate = Number(process.env.RATE ?? 5);
 const settleMs = 1_000 * Number(process.env.SETTLE_SECONDS ?? 60);
 const quietMs = 1_000 * Number(process.env.QUIET_SECONDS ?? 60);
+const rounds = Number(process.env.ROUNDS ?? 3);
 /** So many users sign in and click, one after the other. The app stores the other sessions by itself, which takes a fraction of the time. */
 const usersMax = 5_000;
 const storedPerRequest = 250;
@@ -48,34 +49,47 @@ async function assertHeld({ status }, sessions) {
 const groupsOf = ({ workers, front, others }) => [workers, front, others, [...workers, ...front, ...others]];
 
 /** For the workers, the proxy, the other processes and all together. One click in ten writes. */
-async function measure(setup) {
-  await setup.load.runAt(rate, settleMs, 10);
+async function measureRound(setup) {
   const [before, sinceMs] = [groupsOf(setup).map(usageOf), performance.now()];
   await setup.load.runAt(rate, quietMs, 10);
   const seconds = (performance.now() - sinceMs) / 1_000;
+  const after = groupsOf(setup).map(usageOf);
+  // No process maps the session log, so it is added to the supervisor's memory, as the sessions in Redis are a part of Redis's.
+  const logMb = ((await setup.status?.())?.sessionLog.bytes ?? 0) / 2 ** 20;
   return groupsOf(setup).map((pids, at) => {
-    const { cpuMs, wakeUps } = usageOf(pids);
+    const { cpuMs, wakeUps } = after[at];
     return {
       percent: (cpuMs - before[at].cpuMs) / seconds / 10,
       wakeUps: (wakeUps - before[at].wakeUps) / seconds,
-      mb: pids.reduce((sum, pid) => sum + residentMb(pid), 0),
+      mb: pids.reduce((sum, pid) => sum + residentMb(pid), pids.includes(setup.others[0]) ? logMb : 0),
     };
   });
+}
+
+async function measure(setup) {
+  await setup.load.runAt(rate, settleMs, 10);
+  const measured = [];
+  while (measured.length < rounds) measured.push(await measureRound(setup));
+  return measured;
 }
 
 function print(sessions, results) {
   const line = (name, cells) => console.log(`  ${name.padEnd(34)}${cells.map((text) => text.padStart(22)).join('')}`);
   console.log(`\nNode ${process.version}, ${nodes} nodes, ${sessions} sessions, ${rate} clicks a second`);
-  line('', ['workers', 'balancer or nginx', 'supervisor or Redis', 'all', 'of the peer']);
+  line('', ['workers', 'balancer or nginx', 'supervisor or Redis', 'all', 'of the peer', 'all, in each round']);
   for (const [title, field, digits] of [
     ['% of a core', 'percent', 2],
     ['wake-ups a second', 'wakeUps', 1],
     ['memory in MB', 'mb', 0],
   ]) {
     console.log(`  ${title}`);
-    for (const [name, groups] of results) {
-      const ratio = groups.at(-1)[field] / results.get(peerName).at(-1)[field];
-      line(`  ${name}`, [...groups.map((group) => group[field].toFixed(digits)), `${ratio.toFixed(2)} ×`]);
+    // A median would hide work that comes only every few minutes.
+    const meanOf = (name, at) => results.get(name).reduce((sum, groups) => sum + groups[at][field], 0) / rounds;
+    for (const [name, measured] of results) {
+      const means = measured[0].map((_, at) => meanOf(name, at));
+      const ratio = means.at(-1) / meanOf(peerName, means.length - 1);
+      const each = measured.map((groups) => groups.at(-1)[field].toFixed(digits)).join(' ');
+      line(`  ${name}`, [...means.map((mean) => mean.toFixed(digits)), `${ratio.toFixed(2)} ×`, each]);
     }
   }
 }
@@ -90,7 +104,7 @@ export async function benchQuiet() {
       }
       // All at once, so that each has had the same time to settle.
       await Promise.all([...setups.values()].map((setup) => fill(setup, sessions)));
-      console.log(`\n${sessions} sessions are stored; measuring takes ${(settleMs + quietMs) / 1_000} s`);
+      console.log(`\n${sessions} sessions are stored; measuring takes ${(settleMs + rounds * quietMs) / 1_000} s`);
       print(
         sessions,
         new Map(await Promise.all([...setups].map(async ([name, setup]) => [name, await measure(setup)]))),
