@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimitsDefault } from '@limpet/config';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Http2Downstream } from '../../../packages/balancer/src/http2/http2-downstream.ts';
@@ -79,8 +80,12 @@ describe.each(['auto', 'careful'] as const)('a response in the lane %s', (lane) 
     ['the coding identity', ['HTTP/1.1 200 OK\r\nTransfer-Encoding: identity\r\n\r\n', 'data: one\n\n']],
   ])('streams events after a hand-written head with %s', async (_, pieces) => {
     rig = await Rig.startPool({ lane });
-    rig.upstream.script = (_, connection) =>
-      pieces.forEach((piece, at) => void setTimeout(() => connection.send(piece), 5 * at));
+    rig.upstream.script = async (_, connection) => {
+      for (const piece of pieces) {
+        connection.send(piece);
+        await sleep(5);
+      }
+    };
     const client = rig.client();
     client.send(request('/'));
     await until(() => client.text.includes('\n\n') || client.text.includes(' 502 '));
