@@ -53,15 +53,12 @@ async function measureRound(setup) {
   const [before, sinceMs] = [groupsOf(setup).map(usageOf), performance.now()];
   await setup.load.runAt(rate, quietMs, 10);
   const seconds = (performance.now() - sinceMs) / 1_000;
-  const after = groupsOf(setup).map(usageOf);
-  // No process maps the session log, so it is added to the supervisor's memory, as the sessions in Redis are a part of Redis's.
-  const logMb = ((await setup.status?.())?.sessionLog.bytes ?? 0) / 2 ** 20;
   return groupsOf(setup).map((pids, at) => {
-    const { cpuMs, wakeUps } = after[at];
+    const { cpuMs, wakeUps } = usageOf(pids);
     return {
       percent: (cpuMs - before[at].cpuMs) / seconds / 10,
       wakeUps: (wakeUps - before[at].wakeUps) / seconds,
-      mb: pids.reduce((sum, pid) => sum + residentMb(pid), pids.includes(setup.others[0]) ? logMb : 0),
+      mb: pids.reduce((sum, pid) => sum + residentMb(pid), 0),
     };
   });
 }
@@ -70,6 +67,9 @@ async function measure(setup) {
   await setup.load.runAt(rate, settleMs, 10);
   const measured = [];
   while (measured.length < rounds) measured.push(await measureRound(setup));
+  // No process maps the session log, so it counts as the supervisor's memory. Its size is read last, because a status wakes the cluster.
+  const logMb = ((await setup.status?.())?.sessionLog.bytes ?? 0) / 2 ** 20;
+  for (const [, , others, all] of measured) for (const group of [others, all]) group.mb += logMb;
   return measured;
 }
 
