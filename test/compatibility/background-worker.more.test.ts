@@ -67,7 +67,7 @@ test("the manual's background worker runs once, comes back after a crash, and fo
   const app = join(home, 'current/app.mjs');
   const cluster = await startCluster({ folder: home, app, nodes: 2, flags, env: { HOME: home } });
   const jobs = join(home, 'jobs');
-  const lines = (): string[] => (existsSync(jobs) ? readFileSync(jobs, 'utf8').trim().split('\n') : []);
+  const lines = (): string[] => (existsSync(jobs) ? readFileSync(jobs, 'utf8').split('\n').slice(0, -1) : []);
   let seen = 0;
   /** Expects exactly these lines next, and returns the pid of the last. */
   const next = async (...expected: string[]): Promise<number> => {

@@ -34,7 +34,7 @@ const isReached = (node: RepositoryEngine): Promise<boolean> =>
   );
 
 /** Stops the clock of each probe short of `silentMs`, so that no connection is replaced for its silence until the result is called. */
-function holdProbes(): () => void {
+function holdProbes(): () => Promise<void> {
   let isHeld = true;
   const { ask: askServer } = LivenessProbes.prototype;
   const probes = vi.spyOn(LivenessProbes.prototype, 'ask');
@@ -46,8 +46,9 @@ function holdProbes(): () => void {
       if (!isHeld || waitedMs < silentMs) late();
     });
   });
-  return () => {
-    expect(probes).toHaveBeenCalled();
+  return async () => {
+    // Without a call, the spy would hold nothing. The nodes may serve before their first probe.
+    await until(() => probes.mock.calls.length > 0, 'a probe');
     isHeld = false;
   };
 }
@@ -134,7 +135,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     // Several nodes, because the library picks a server at random. One that waits for the dead master would go on only after `silentMs`.
     const release = holdProbes();
     const [late] = await Promise.all([start(), ...Array.from({ length: 7 }, start)]);
-    release();
+    await release();
     await expect(read(late, away)).rejects.toThrow('does not respond');
     replica.signal('SIGCONT');
     await until(() => isServed(late, away), 'the successor');

@@ -84,7 +84,7 @@ test('says when an overload begins and ends, serves the newest meanwhile, counts
   const waiting = new Set<number>();
   let hasOvertaken = false;
   const click = async (at: number): Promise<void> => {
-    const socket = await send(at % 10 === 0 ? `POST /?name=write${at}` : 'GET /page?ms=20', `user=${at}`);
+    const socket = await send(at % 10 === 0 ? `POST /?name=write${at}` : 'GET /page?ms=25', `user=${at}`);
     waiting.add(at);
     socket.once('data', () => {
       // In order of arrival, only the few that the worker has got together with it could still be waiting.
@@ -158,7 +158,7 @@ test('sends the POSTs that have waited for a killed worker to its buddy, whateve
 });
 
 test("runs a session's writes in their order after a takeover, although their clients have left before it", async () => {
-  const { pair, user, node } = await blockUsersNode();
+  const { pair, user, node, unblock } = await blockUsersNode();
   const names = times(8, (at) => `save${at}`);
   const sockets: Socket[] = [];
   for (const name of names) sockets.push(await sendAlone(pair, `POST /save?name=${name}`, user.cookieHeader));
@@ -166,6 +166,7 @@ test("runs a session's writes in their order after a takeover, although their cl
   for (const socket of sockets) socket.resetAndDestroy();
   await pair.kill(node);
   expect(await readSaves(pair, names.length)).toEqual(names);
+  await unblock();
 });
 
 test("starts a session's writes in their order when it moves while its node is blocked", async () => {

@@ -116,11 +116,11 @@ describe('output', () => {
     writeSync(writer, `${'x'.repeat(1_000)}\n`);
     file.readNew();
     expect(fstatSync(writer).size).toBe(0);
+    // The long line has begun a rotation. It opens files in the background, which could take the number of a closed descriptor.
+    await vi.waitFor(() => expect(statSync(path).size).toBe(0));
     writeSync(writer, 'last\n');
     file.finish();
     expect(() => fstatSync(writer)).toThrow('EBADF');
-    // The long line has begun a rotation, which writes its copy in the background.
-    await vi.waitFor(() => expect(statSync(path).size).toBe(0));
     file.close();
     expect(lines).toEqual(['x'.repeat(1_000), 'last']);
   });
