@@ -1,6 +1,6 @@
 // What an ordinary site costs: it has collected many sessions, and gets a few clicks a second. Limpet and the peer run the same unchanged
-// Express app at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,500000), NODES (4), RATE (5),
-// SETTLE_SECONDS (60), QUIET_SECONDS (60) and ROUNDS (3) change the setup. Linux only.
+// Express app, all sizes at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,500000), NODES (4),
+// RATE (5), SETTLE_SECONDS (60), QUIET_SECONDS (60) and ROUNDS (3) change the setup. Linux only.
 import { Agent } from 'node:http';
 import { exchange, residentMb, usageOf } from '../cluster.mjs';
 import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
@@ -95,26 +95,29 @@ function print(sessions, results) {
 }
 
 export async function benchQuiet() {
-  for (const sessions of counts) {
-    const setups = new Map();
-    try {
+  const sites = [];
+  try {
+    // The largest first, so that the sites end their sign-ins close together.
+    for (const sessions of counts.toSorted((a, b) => b - a)) {
+      const setups = new Map();
+      sites.unshift({ sessions, setups });
       for (const [name, start] of Object.entries(starts)) {
         const setup = await start();
         setups.set(name, { ...setup, load: createLoad(setup, Math.min(sessions, usersMax)) });
       }
-      // All at once, so that each has had the same time to settle.
       await Promise.all([...setups.values()].map((setup) => fill(setup, sessions)));
-      console.log(`\n${sessions} sessions are stored; measuring takes ${(settleMs + rounds * quietMs) / 1_000} s`);
-      print(
-        sessions,
-        new Map(await Promise.all([...setups].map(async ([name, setup]) => [name, await measure(setup)]))),
-      );
+    }
+    console.log(`\nthe sessions are stored; measuring takes ${(settleMs + rounds * quietMs) / 1_000} s`);
+    const measureSite = async ({ sessions, setups }) => {
+      const results = await Promise.all([...setups].map(async ([name, setup]) => [name, await measure(setup)]));
       for (const setup of setups.values()) await assertHeld(setup, sessions);
-    } finally {
-      for (const { load, stop } of setups.values()) {
-        load.close();
-        await stop();
-      }
+      return [sessions, new Map(results)];
+    };
+    for (const [sessions, results] of await Promise.all(sites.map(measureSite))) print(sessions, results);
+  } finally {
+    for (const { load, stop } of sites.flatMap(({ setups }) => [...setups.values()])) {
+      load.close();
+      await stop();
     }
   }
 }
