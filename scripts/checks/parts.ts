@@ -141,8 +141,15 @@ export const otherParts: Readonly<Record<string, Part>> = {
     node: 22,
   },
   'node-26': {
-    about: 'kills, starts and unchanged apps on Node 26, and HTTP in the careful lane',
-    command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} ${nodeFolders} test/http/`,
+    about: 'kills, starts and unchanged apps on Node 26',
+    command: `${vitest} ${nodeFolders}`,
+    isVitest: true,
+    node: 26,
+  },
+  // Apart, because the generated tests of `nodeFolders` would read the number of cases as a number of seeds.
+  'http-26': {
+    about: 'HTTP in the careful lane on Node 26',
+    command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} test/http/`,
     isVitest: true,
     node: 26,
   },

@@ -108,7 +108,11 @@ describe('http2 limits: requests', () => {
     for (const at of range(streamsMax)) client.send(headers(idAt(at), get('/held')));
     await until(() => rig.upstream.requests.length === streamsMax);
     const resets = range(streamsMax).map((at) => frame('reset', idAt(at), uint32(codes.cancel)));
-    client.send(...resets, headers(idAt(streamsMax), get('/other')));
+    // Node 26 itself counts the streams that the same packet has reset, so one reset goes ahead.
+    client.send(...resets.slice(0, 1), frame('ping', 0, Buffer.alloc(8)));
+    await until(() => client.of('ping').length > 0);
+    await othersAreServed();
+    client.send(...resets.slice(1), headers(idAt(streamsMax), get('/other')));
     expect(await client.end(idAt(streamsMax))).toBe('answered');
     respond();
   });
