@@ -11,7 +11,7 @@ beforeAll(async () => {
   await host.boot();
   await host.run(`npm install ./${tarballName} express express-session\ncp app.mjs good.mjs`);
 }, setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 async function expectSession(): Promise<void> {
   expect(await host.run(`curl -fsS -m 60 -b ~/cookies -c ~/cookies ${url}`)).toBe(`visit ${++visits}`);

@@ -16,7 +16,7 @@ const cache = join(repositoryRoot, 'node_modules/.cache');
 const earlierReleases = { former: '6861805b', '0.2.0': '41f231de', '0.3.0': '8793bb1c', '0.4.0': 'bbbc6b5e' };
 /** What shop.mjs needs besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
 const shopPackages = { dotenv: '^17.0.0', libsql: '^0.5.0' };
-/** For a download of Debian, or a build of the former release. */
+/** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
 export const setupMs = 20 * 60_000;
 const commandMs = 10 * 60_000;
 

@@ -18,7 +18,7 @@ beforeAll(async () => {
   host.write('/srv/shop/app.mjs', app);
   await host.run(`npm install ./${tarballName}\nnpx limpet service install app.mjs --nodes 1 --preset production`);
 }, setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 /** The lines of one priority that the journal has under the service's name. */
 const linesOf = async (priority: string): Promise<readonly string[]> =>

@@ -50,7 +50,7 @@ test('the tests take every command that is listed for them, and six lead to TLS'
 describe('a new machine', () => {
   const host = new TestHost();
   beforeAll(() => host.boot().then(() => host.writeShop('/srv/shop')), setupMs);
-  afterAll(() => host.remove());
+  afterAll(() => host.remove(), setupMs);
 
   const uploads: string[] = [];
   /** Uploads 200 KB of random bytes and adds a row. Then it expects the secret, and every upload and row so far. */
@@ -195,7 +195,7 @@ describe('a new machine', () => {
 describe('a machine with the unit of the former release, behind nginx', () => {
   const host = new TestHost();
   beforeAll(() => host.boot(), setupMs);
-  afterAll(() => host.remove());
+  afterAll(() => host.remove(), setupMs);
 
   test('keeps its sessions and its unit over an upgrade', async () => {
     const settings = 'preset: production\nnodes: 2\nrunDir: /var/lib/shop/limpet\ntrustProxy: loopback\n';

@@ -6,7 +6,7 @@ import { setupMs, TestHost, tarballName } from './host.ts';
 
 const host = new TestHost();
 beforeAll(() => host.boot().then(() => host.run('apt-get install -y git')), setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 /** The names, owners and modes of all that an install may change. */
 const machineState = (folder: string): Promise<string> =>

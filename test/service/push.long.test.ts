@@ -6,7 +6,7 @@ import { setupMs, TestHost, tarballName } from './host.ts';
 
 const host = new TestHost();
 beforeAll(() => host.boot().then(() => host.run('apt-get install -y git')), setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 /** Runs the command that a refused push has printed. */
 async function shareAsTold(output: string): Promise<string> {

@@ -18,7 +18,7 @@ beforeAll(async () => {
     'umask 077\nopenssl rand -hex 32 | tee /private/keys /private/shop.db /private/.env\nmkdir /private/uploads',
   );
 }, setupMs);
-afterAll(() => host.remove());
+afterAll(() => host.remove(), setupMs);
 
 const as = (user: string, lines: string): Promise<string> => host.run(lines.replace(/^/gm, `runuser -u ${user} -- `));
 
