@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
@@ -145,12 +146,16 @@ export class TestHost {
   }
 
   async reboot(): Promise<void> {
-    await this.attempt('touch /run/former-boot && systemctl reboot');
+    const readPid = (): Promise<string> => readFile(join(this.#folder, 'pid'), 'utf8').catch(() => '');
+    const former = await readPid();
+    await this.attempt('systemctl reboot');
+    // No command may enter the host meanwhile. The shutdown stops all processes, and `nsenter` then stops itself for good.
+    await waitUntil(async () => ![former, ''].includes(await readPid()), { what: 'the host to shut down' });
     await this.#booted();
   }
 
   #booted(): Promise<string> {
-    return this.until('test ! -e /run/former-boot\n[[ $(systemctl is-system-running) =~ running|degraded ]]');
+    return this.until('[[ $(systemctl is-system-running) =~ running|degraded ]]');
   }
 
   /** Sends 100 requests a second to `url` while `act` runs, and expects that all succeed, and that each session goes on. */

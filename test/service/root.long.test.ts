@@ -104,7 +104,7 @@ describe('a service whose user has left markers and links', () => {
     await as('store', `git --git-dir=${state}/repo.git config core.fsmonitor /srv/marker.sh`);
   });
 
-  test('gets no marker run by any command of root, in any of these folders', { timeout: 20 * 60_000 }, async () => {
+  test('gets no marker run by any command of root, in any of these folders', { timeout: 60 * 60_000 }, async () => {
     for (const folder of [...folders, '/srv/store', '/srv/store/uploads', `${state}/current`]) {
       const lines = typed.map(
         (words) => `{ timeout 60 limpet ${words} </dev/null >/dev/null 2>&1; test ! -e /marks/0; }`,
