@@ -167,7 +167,9 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     const group = await startRedisWithSentinels(60_000);
     ends.push(() => group.stop());
     const [, , first, ...others] = group.servers;
-    const [a] = await openNodes(group);
+    // Only one node: making the clients of a second one would block this process while the first one's connect timeout runs.
+    const a = await openNode(group.url);
+    ends.push(() => a.stop());
     const id = await begin(a, { n: 0 });
     first?.signal('SIGSTOP');
     const late = await openNode(group.url);
