@@ -5,7 +5,7 @@ import { nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { answering, normal, responseHead } from '../rig/duties.ts';
 import { ask, connectHttp2, responseOf, startHttp2Rig } from '../rig/http2-rig.ts';
-import { idOf, respondWithTarget, responseTo } from '../rig/recording-upstream.ts';
+import { admitUpload, idOf, respondWithTarget, responseTo } from '../rig/recording-upstream.ts';
 import { type Rig, until } from '../rig/rig.ts';
 
 /** D30 with a client as browsers are: HTTP/2 in, HTTP/1.1 to the worker, and back. The bytes at the worker are compared. */
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   rig.upstream.script = respondWithTarget;
-  rig.upstream.onBytes = () => {};
+  rig.upstream.onBytes = admitUpload;
   rig.upstream.forget();
   client = connectHttp2(rig.port);
 });
@@ -91,11 +91,6 @@ describe('http2: requests', () => {
     ['length known', true],
     ['length unknown', false],
   ])('a body of 3 MB, %s, both ways: whole and in order', async (_, isKnown) => {
-    rig.upstream.onBytes = (connection) => {
-      const id = /limpet-request: ([0-9a-f]{32})[\s\S]*limpet-admit: 1\r\n/.exec(connection.rest)?.[1];
-      if (id === undefined || connection.rest.length > 200_000) return;
-      connection.send(`HTTP/1.1 102 Processing\r\nlimpet-request: ${id}\r\n\r\n`);
-    };
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
     const sent = randomBytes(3_000_000);
     const length = isKnown ? { 'content-length': sent.length } : {};

@@ -372,11 +372,6 @@ describe('http2 limits: time', () => {
     const session = connectHttp2(strict.port);
     const body = Buffer.alloc(1_000_001);
     for (const length of [{ 'content-length': body.length }, {}]) {
-      strict.upstream.onBytes = (connection) => {
-        const id = /limpet-request: ([0-9a-f]{32})[\s\S]*limpet-admit: 1\r\n/.exec(connection.rest)?.[1];
-        if (id !== undefined && connection.rest.length < 200_000)
-          connection.send(`HTTP/1.1 102 Processing\r\nlimpet-request: ${id}\r\n\r\n`);
-      };
       expect((await ask(session, { ':method': 'POST', ':path': '/', ...length }, body)).status).toBe(413);
     }
     session.destroy();

@@ -191,11 +191,6 @@ describe('http2: bodies that are not what the head says', () => {
     ['cancelled', 8],
     ['reset without an error', 0],
   ])('a long one %s before its end: the worker’s connection breaks, and its request never ends', async (_, code) => {
-    rig.upstream.onBytes = (connection) => {
-      const id = /limpet-request: ([0-9a-f]{32})[\s\S]*limpet-admit: 1\r\n/.exec(connection.rest)?.[1];
-      if (id !== undefined) connection.send(`HTTP/1.1 102 Processing\r\nlimpet-request: ${id}\r\n\r\n`);
-      rig.upstream.onBytes = () => {};
-    };
     client.send(headers(1, request('POST', '/part'), flags.none));
     // Above what is kept to be sent again, and as much as the stream's window lets through before it is read.
     for (let sent = 0; sent < 4; sent += 1) client.send(data('x'.repeat(16_000), flags.none));

@@ -144,19 +144,11 @@ describe('bodies', () => {
 
   test('a long body, exactly the limit: served; one byte more by length: 413; in chunks: 413, and never whole upstream', async () => {
     await start({ bodyBytes: 100_000 });
-    rig.upstream.onBytes = (connection) => {
-      if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-      rig.upstream.onBytes = () => {};
-    };
     const piece = 'x'.repeat(50_000);
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
     expect((await rig.ask(chunked(piece, piece))).response?.body).toBe('100000');
     expect((await refusal(rig, length(100_001))).status).toBe(413);
     const whole = rig.upstream.requests.length;
-    rig.upstream.onBytes = (connection) => {
-      if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-      rig.upstream.onBytes = () => {};
-    };
     const { response } = await rig.ask(chunked(piece, `${piece}x`));
     expect([response?.status, rig.upstream.requests.length]).toEqual([413, whole]);
     await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
@@ -176,10 +168,6 @@ describe('bodies', () => {
     ['whose beginning a worker has', 200_000, 'x'.repeat(100_000), 'x'.repeat(100_000)],
   ])('the rest of a body, %s, behind the 408 for it: the request is not run', async (_, bytes, first, rest) => {
     await start({ bodyRate: 1_000, bodyGraceMs: 200 });
-    rig.upstream.onBytes = (connection) => {
-      if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-      rig.upstream.onBytes = () => {};
-    };
     const client = rig.client();
     client.socket.allowHalfOpen = true;
     client.send(request('/', [`Content-Length: ${bytes}`], 'POST', first));

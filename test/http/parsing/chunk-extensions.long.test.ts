@@ -25,12 +25,6 @@ test.each([
   'extensions of a body %s: exactly the limit over all chunks: dropped; one byte more: 413',
   async (_, plain, bytes) => {
     await start(100);
-    const admit = (): void => {
-      rig.upstream.onBytes = (connection) => {
-        if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-        rig.upstream.onBytes = () => {};
-      };
-    };
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
     const chunk = `${paddedSize(bytes)}\r\n${'x'.repeat(bytes)}\r\n`;
     // Where Node joins chunks, each byte of them may have been one of its own: what that leaves open is filled first.
@@ -39,7 +33,6 @@ test.each([
     const fillers = Math.ceil(open / 16_000);
     /** Each piece once the one before is read here: the balancer asks for more of one client while it answers another. */
     const upload = async (...pieces: readonly string[]): Promise<RawClient> => {
-      admit();
       const client = rig.client();
       client.methods.push('POST');
       client.send(request('/', ['Transfer-Encoding: chunked'], 'POST'));
@@ -67,9 +60,6 @@ test.each([
 test('a body of 20,000 chunks of a byte without extensions, every other size with zeros in front, cut anywhere: none are seen in it', async () => {
   // A size whose content has not come counts until it has: it cannot be told from an extension.
   await start(20);
-  rig.upstream.onBytes = (connection) => {
-    if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-  };
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
   const text = request(
     '/',

@@ -24,10 +24,6 @@ test.each([
   ['pool', 'chunks'],
 ] as const)('a live body, %s, by %s: each piece reaches the app before the next is sent', async (way, by) => {
   rig = way === 'pool' ? await Rig.startPool() : await Rig.start({ welcome: { lane: way } });
-  // A worker lets the rest come once it takes the request.
-  rig.upstream.onBytes = (connection) => {
-    if (connection.pieces.length === 1 && way !== 'pool') connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-  };
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
   const { line, piece, end } = framings[by];
   const client = rig.client();

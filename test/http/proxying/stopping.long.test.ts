@@ -77,12 +77,6 @@ describe('stop: HTTP/1', () => {
     rig = await Rig.start();
     const client = rig.client();
     client.methods.push('POST');
-    // A worker lets the rest of a live body come once it takes the request.
-    rig.upstream.onBytes = ({ isForUploads, socket }) => {
-      if (!isForUploads) return;
-      socket.write('HTTP/1.1 102 Processing\r\n\r\n');
-      rig.upstream.onBytes = () => {};
-    };
     client.send(request('/late', ['Content-Length: 4'], 'POST', 'ab'));
     await rig.ask(request('/'));
     rig.cluster.balancer?.stop(graceMs);

@@ -53,6 +53,7 @@ describe.each(['auto', 'careful'] as const)('in the lane %s', (lane) => {
 
 test('sends a long body that had arrived whole when its client reset the connection', async () => {
   rig = await Rig.start();
+  rig.upstream.onBytes = () => {};
   const client = rig.client();
   const whole = post('/long', 'x'.repeat(90_000));
   client.send(whole.slice(0, -10_000));

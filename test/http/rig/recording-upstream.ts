@@ -62,6 +62,18 @@ export type Script = (request: ReadRequest, connection: UpstreamConnection) => v
 export const respondWithTarget: Script = (request, connection) =>
   connection.send(responseTo(request, `${request.method} ${request.target}`));
 
+/**
+ * Asks for the rest of an upload once its head has come, as a worker does. Any body becomes an upload if its client pauses, so a test on a
+ * busy machine can meet one that it has not meant.
+ */
+export function admitUpload(connection: UpstreamConnection): void {
+  const { rest, pieces } = connection;
+  const headBytes = rest.indexOf('\r\n\r\n') + 4;
+  const hasJustCome = headBytes > rest.length - (pieces.at(-1)?.length ?? 0);
+  if (hasJustCome && rest.slice(0, headBytes).includes('\r\nlimpet-admit: '))
+    connection.send('HTTP/1.1 102 Processing\r\n\r\n');
+}
+
 /** A worker of raw bytes on a real Unix socket: records what comes and sends what its script says. */
 export class RecordingUpstream {
   /** Those that have carried a byte, which a balancer's ping does not. */
@@ -73,7 +85,7 @@ export class RecordingUpstream {
   script: Script = respondWithTarget;
   /** Called with every connection, and with every piece of a request before it is whole. */
   onConnection: (connection: UpstreamConnection) => void = () => {};
-  onBytes: (connection: UpstreamConnection) => void = () => {};
+  onBytes: (connection: UpstreamConnection) => void = admitUpload;
   readonly #server: Server;
 
   constructor() {

@@ -87,13 +87,6 @@ test.each([
   const [name, lines, body, meant] = row;
   const protocol = name === 'a websocket beside it' ? 'websocket, h2c' : 'h2c';
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
-  let isAdmitted = false;
-  // A worker asks for what cannot be sent twice.
-  rig.upstream.onBytes = (connection) => {
-    if (isAdmitted || !connection.rest.includes('limpet-admit: 1')) return;
-    isAdmitted = true;
-    connection.send('HTTP/1.1 102 Processing\r\n\r\n');
-  };
   const before = rig.upstream.bytes.length;
   const client = rig.client();
   const upgrade = ['Connection: Upgrade, HTTP2-Settings', `Upgrade: ${protocol}`, 'HTTP2-Settings: AAMAAABk'];
