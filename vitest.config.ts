@@ -65,7 +65,7 @@ const projects = [
 class GeneratedFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isGenerated = ({ moduleId }: TestSpecification): number =>
-      Number(/\/generated\/|\/(?:corpus|fuzz|matrix)\.long\./.test(moduleId));
+      Number(/\/generated\/|\/(?:coding-spellings|corpus|fuzz|matrix)\.long\./.test(moduleId));
     return (await super.sort(files)).sort((a, b) => isGenerated(b) - isGenerated(a));
   }
 }
