@@ -93,7 +93,10 @@ export class ResponseHead {
     this.fields = this.fields.without((name) => name === 'set-cookie');
   }
 
-  /** Every cookie of the balancer is added here, so no shared cache can give one to another user. It comes before the app's, because some clients keep only the last. */
+  /**
+   * Every cookie of the balancer is added here, so no shared cache can give one to another user. It comes after the app's, as in HAProxy,
+   * because many scripts keep only the first.
+   */
   addCookies(cookies: readonly string[]): void {
     if (cookies.length > 0)
       this.makePrivate(
@@ -103,16 +106,16 @@ export class ResponseHead {
   }
 
   /** Keeps the response out of shared caches. `mustRevalidate`: the browser may not use it again without asking either. */
-  makePrivate(mustRevalidate: boolean, firstLines: readonly string[] = []): void {
+  makePrivate(mustRevalidate: boolean, moreLines: readonly string[] = []): void {
     const { fields } = this;
     // A CDN still has to process the page's includes (ESI).
     const content = /content="[^"]*"/i.exec(fields.all('surrogate-control').join())?.[0];
     this.fields = HeaderLines.ofList([
-      ...firstLines,
       ...fields.without((name) => name === 'cache-control' || isCdnHeader(name)).list,
       ...(content === undefined ? [] : ['Surrogate-Control', `no-store, ${content}`]),
       'Cache-Control',
       forOneUser(fields.all('cache-control').join(), mustRevalidate),
+      ...moreLines,
     ]);
   }
 }

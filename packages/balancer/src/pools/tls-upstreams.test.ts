@@ -21,7 +21,7 @@ const pair = (name: string): ServerOptions => ({
   key: readFileSync(fixture(`${name}.key.pem`)),
 });
 
-test("forwards HTTP/2 requests as HTTP/1.1 with the client's protocol, and returns the app's cookie last", async () => {
+test("forwards HTTP/2 requests as HTTP/1.1 with the client's protocol, and returns the app's cookie first", async () => {
   const n1 = await rig.run('n1', (_, response) => response.setHeader('Set-Cookie', 'own=1').end('n1'));
   const stickiness = [{ kind: 'insert', cookie: 'pin', lifeMs: null, isSliding: false, sameSite: 'lax' }] as const;
   const tls = [{ cert: fixture('localhost.cert.pem'), key: fixture('localhost.key.pem') }];
@@ -32,7 +32,7 @@ test("forwards HTTP/2 requests as HTTP/1.1 with the client's protocol, and retur
   const [headers] = (await once(stream, 'response')) as [IncomingHttpHeaders];
   expect(await text(stream)).toBe('n1');
   client.close();
-  expect(headers['set-cookie']).toEqual([expect.stringMatching(/^__Host-pin=.*; Secure/), 'own=1']);
+  expect(headers['set-cookie']).toEqual(['own=1', expect.stringMatching(/^__Host-pin=.*; Secure/)]);
   expect(n1.received).toMatchObject([{ method: 'POST', url: '/shop', body: 'order' }]);
   expect(n1.received[0]?.headers).toMatchObject({ 'x-forwarded-proto': 'https', host: `localhost:${port}` });
 });
