@@ -55,16 +55,22 @@ export function nodeCandidates(
 ): readonly UpstreamCandidate[] {
   const { view } = table;
   const open: readonly string[] = openTo(table, assignment?.versionSlot ?? null);
+  const { main, shift } = placementRingOf(view).rules;
+  const modeOf = (member: Member): UpstreamCandidate['mode'] => {
+    if (open.includes(member.id)) return 'serve';
+    if (!acceptsNewSessions(view, member.id)) return 'off';
+    const versionSlot = versionSlotOfMember(member);
+    // These users change over together, even while a slow start still moves sessions.
+    if (versionSlot === shift?.from && main === shift.to) return 'off';
+    if (assignment === null) return 'drain';
+    return assignment.isDrawn && !isClosed(versionSlot) ? 'drain' : 'off';
+  };
   return known.map((name): UpstreamCandidate => {
     const member = view.members[name];
     const weight = placementRingOf(view).rules.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
-    const isOpen = open.includes(name);
-    const isOther =
-      assignment !== null && (assignment.isDrawn !== true || isClosed(versionSlotOfMember(member))) && !isOpen;
-    const mode = !acceptsNewSessions(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
     const address = new NodeAddress(member, inFlight);
-    return new NodeCandidate(name, weight, mode, address);
+    return new NodeCandidate(name, weight, modeOf(member), address);
   });
 }
 

@@ -56,6 +56,9 @@ export function resolveAffinityKey(
   }
   const to = { name, address, by };
   if (home === null || address.tag === home) return { kind: 'home', to };
+  // The user's process has ended. The one that has its name now may run another version, such as a canary.
+  if (candidate?.isOneProcess && candidate.mode === 'drain')
+    return { kind: 'lost', to: null, broken: { by, from: name, why: 'restarted' } };
   // An upstream with a single address is one server whose address has changed.
   if (candidate?.addresses.length === 1)
     return { kind: 'lost', to, broken: candidate.isOneProcess ? { by, from: name, why: 'restarted' } : null };

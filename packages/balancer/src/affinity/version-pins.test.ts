@@ -1,5 +1,5 @@
-import type { VersionPlan, View } from '@limpet/core';
-import { shiftBuckets, sipKey } from '@limpet/core';
+import type { VersionPlan } from '@limpet/core';
+import { sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { VersionPins } from './version-pins.ts';
 
@@ -67,47 +67,22 @@ test('ignores a forged version cookie', () => {
   });
 });
 
-describe('a deploy in steps', () => {
-  const move = { fromVersionSlot: 3, to: 'v2' };
-  const pins = pinsOf({ shares: { v2: 0 }, versionSlots: { v2: 7 }, move });
-  const viewAt = (part: number): View => ({
-    term: 1,
-    number: 1,
-    ring: [],
-    leaving: [],
-    members: {},
-    copies: 2,
-    keyId: 1,
-    hashVersion: 1,
-    homing: { main: 3, shift: { from: 3, to: 7, below: part * shiftBuckets }, weights: {}, exceptions: [] },
-  });
-  const assign = (part: number, cookie: string, destination = 'document') =>
-    pins.assign(visitWith({ cookie, 'sec-fetch-dest': destination }), moment, 0, viewAt(part));
-  const users = Array.from({ length: 1_000 }, (_, at) => `limpet-node=user${at}`);
-  const movedAt = (part: number) => users.filter((cookie) => assign(part, cookie).versionSlot === 7);
+test('gives a canary none of the users of an earlier version of the same name', () => {
+  const cookie = pairOf(pinsOf({ versionSlots: { v1: 0, v2: 6 } }).pin(visitWith(), 'v2', moment));
+  expect(pinsOf({ shares: {} }).assign(visitWith({ cookie }), moment, 0).versionSlot).toBe(0);
+});
 
-  test('moves the share of the users that the view names, and each step keeps those of the last', () => {
-    expect([0, 0.1, 0.5].map((part) => Math.round(movedAt(part).length / 100))).toEqual([0, 1, 5]);
-    expect(movedAt(0.5)).toEqual(expect.arrayContaining(movedAt(0.1)));
+describe('a deploy', () => {
+  const move = { fromVersionSlot: 3, to: 'v3' };
+
+  test('offers users without a session no choice of version', () => {
+    expect(pinsOf({ shares: {}, versionSlots: { v3: 8 }, move }).isOpen).toBe(false);
   });
 
-  test('keeps a user at the new version, with the requests of the page', () => {
-    const cookie = pairOf(assign(1, 'limpet-node=old').setCookie);
-    const stays = { versionSlot: 7, setCookie: null };
-    expect([assign(0, cookie), assign(0, cookie, 'script')]).toEqual([stays, stays]);
-  });
-
-  test('leaves the requests of an open page at the old version, and sets no cookie on them', () => {
-    expect(assign(1, 'limpet-node=old', 'script')).toMatchObject({ versionSlot: 3, setCookie: null });
-  });
-
-  test('moves a client only when it has shown that it keeps cookies', () => {
-    const first = assign(1, 'token=of-the-app');
-    expect([first.versionSlot, assign(1, pairOf(first.setCookie)).versionSlot]).toEqual([3, 7]);
-  });
-
-  test('does not begin with the users of an earlier version of the same name', () => {
-    const earlier = pairOf(pinsOf({ versionSlots: { v1: 3, v2: 6 } }).pin(visitWith(), 'v2', moment));
-    expect(assign(0, earlier).versionSlot).toBe(3);
+  test('keeps the users of the main version away from a canary', () => {
+    const cookie = pairOf(pinsOf({ versionSlots: { v1: 3, v2: 7 } }).pin(visitWith(), 'v1', moment));
+    const pins = pinsOf({ versionSlots: { v2: 7, v3: 8 }, move });
+    expect(pins.isOpen).toBe(true);
+    expect(pins.assign(visitWith({ cookie }), moment, 0)).toEqual({ versionSlot: 3, setCookie: null });
   });
 });

@@ -1,8 +1,7 @@
-import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan, View } from '@limpet/core';
-import { chooseVersion, defaultPool, digest, placementRingOf, readCookie, shiftBuckets } from '@limpet/core';
+import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan, VersionRules } from '@limpet/core';
+import { chooseVersion, defaultPool } from '@limpet/core';
 import { classifyRequest, isWriteOfPage } from '../rules/page-requests.ts';
 import type { CookieVersion } from '../rules/shared-versions.ts';
-import { drawOf } from './affinity-keys.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 import { tagOf } from './pin-cookie.ts';
 
@@ -10,9 +9,6 @@ import { tagOf } from './pin-cookie.ts';
 export const versionCookie = 'limpet-version';
 /** Keeps a user on one node, in an app without Limpet's sessions. */
 export const nodeCookie = 'limpet-node';
-
-/** A client that shows one of these cookies keeps cookies. That of the node comes first, because the user has had it for longer. */
-const ownCookies = [nodeCookie, versionCookie].flatMap((name) => [`__Host-${name}`, name]);
 
 /** The version for a user without a session. */
 export interface VersionAssignment {
@@ -29,12 +25,11 @@ export interface VersionAssignment {
 export class VersionPins {
   readonly #plan: VersionPlan;
   readonly #cookie: InsertedCookie;
-  readonly #rankKey: SipKey;
-  /** There are several versions. */
+  /** A user without a session may be given one of several versions. The two versions of a plain deploy count as one. */
   readonly isOpen: boolean;
   /** A deploy keeps an old version for open pages. */
   readonly hasKept: boolean;
-  /** A deploy moves the users of the main version in steps. */
+  /** A deploy is about to replace the main version, and may be moving its sessions in steps. */
   readonly isMoving: boolean;
   /** Other machines may have created a user's session and cookie. */
   readonly isShared: boolean;
@@ -45,12 +40,11 @@ export class VersionPins {
   /** The versions that a browser may have a page of, the newest first: that of a deploy, the main one and the kept ones. */
   readonly assetVersionSlots: readonly number[];
   readonly #kept: NonNullable<VersionPlan['kept']>;
-  /** By name, including the kept versions and the one that a deploy leaves in steps. */
+  /** By name, including the kept versions and the one that a deploy is about to replace. */
   readonly #versionSlots: ReadonlyMap<string, number>;
 
   constructor(plan: VersionPlan, rankKey: SipKey, macKeys: readonly SipKey[]) {
     this.#plan = plan;
-    this.#rankKey = rankKey;
     this.#kept = plan.kept ?? [];
     const { main, move } = plan;
     this.#versionSlots = new Map([
@@ -64,7 +58,7 @@ export class VersionPins {
     const open = Object.values(plan.versionSlots);
     this.isSplit = open.length > 1 || this.isMoving;
     this.usualVersionSlot = plan.versionSlots[plan.main] ?? open[0] ?? 0;
-    this.isOpen = this.#versionSlots.size > 1;
+    this.isOpen = this.#versionSlots.size > (this.isMoving ? 2 : 1);
     this.assetVersionSlots = [move?.to ?? [], main, this.#kept.map(({ name }) => name)]
       .flat()
       .flatMap((name) => this.#versionSlots.get(name) ?? []);
@@ -125,67 +119,60 @@ export class VersionPins {
     return Object.hasOwn(this.#plan.versionSlots, version) ? (this.#plan.versionSlots[version] ?? null) : null;
   }
 
-  /** `draw`: in [0, 1). `view`: it says how far a deploy has come. */
-  assign(request: AffinityRequest, moment: ChoiceInputs, draw: number, view: View | null = null): VersionAssignment {
-    const { main, versionSlots, move } = this.#plan;
-    const oldest = this.#kept.at(-1);
-    if (oldest !== undefined && classifyRequest(request) === 'in-page') {
-      // Each page load since the oldest kept version was replaced has set the cookie, so a browser without it has an older page. But a read
-      // with no cookie of Limpet may have lost them on its way, to an asset host or in a CDN.
-      const hasAllCookies = request.header('cookie')?.includes(`${nodeCookie}=`) || isWriteOfPage(request);
-      const unnamed = hasAllCookies ? oldest.versionSlot : this.usualVersionSlot;
-      const page = this.#versionSlotInCookie(request, moment.nowMs);
-      // The cookie of a node may come from another machine, where that node has another version.
-      if (page !== null && this.isShared) return { versionSlot: page, setCookie: null };
-      return { versionSlot: page ?? unnamed, setCookie: null, isDrawn: true };
-    }
-    const isKnown = (name: string): boolean => Object.hasOwn(versionSlots, name);
-    const pinned = this.#findPinned(request, moment.nowMs);
-    const header = (name: string): string | undefined => request.header(name);
-    const asked = chooseVersion({ ...this.#plan, shares: {} }, header, isKnown, draw);
-    const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, header, isKnown, draw);
-    const chosen = asked?.version ?? pinned ?? drawn?.version ?? main;
-    const isOld = move !== undefined && asked === null && chosen === main;
-    const isMoved = isOld && this.#isDueToMove(request, view);
-    const version = isMoved ? move.to : chosen;
+  /** The version that the request asks for, else the one in the user's cookie, else one that is drawn. `draw`: in [0, 1). */
+  assign(request: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
+    if (this.hasKept && classifyRequest(request) === 'in-page') return this.#assignToPage(request, moment.nowMs);
+    const named = this.#findAsked(request) ?? this.#findPinned(request, moment.nowMs);
+    const version = named ?? this.#drawByShare(request, draw);
     const versionSlot = this.#versionSlots.get(version) ?? 0;
-    const isDrawn = asked === null && pinned === undefined && !isMoved;
-    // The response to an old page may come after that of the page load which moves its user, and must not take them back.
-    if (isOld && classifyRequest(request) === 'in-page')
-      return { versionSlot, setCookie: null, ...(isDrawn && { isDrawn }) };
-    // The node of a kept version must let its user go, and `KeptVersionRoute` sets the cookie of a page.
-    if (this.hasKept && (classifyRequest(request) === 'page-load' || Object.keys(versionSlots).length === 1))
-      return { versionSlot, setCookie: null };
-    return {
-      versionSlot,
-      setCookie: this.pin(request, version, moment),
-      ...(isDrawn && { isDrawn }),
-      ...(isDrawn && this.#cookie.mayBeOmitted(request, moment.nowMs) && { mayReplace: true }),
-    };
+    if (this.#leavesKept(request)) return { versionSlot, setCookie: null };
+    const assignment = { versionSlot, setCookie: this.pin(request, version, moment) };
+    if (named !== null) return assignment;
+    const mayReplace = this.#cookie.mayBeOmitted(request, moment.nowMs);
+    return { ...assignment, isDrawn: true, ...(mayReplace && { mayReplace }) };
   }
 
-  /** The version in the user's cookie, unless it is kept or gone. */
-  #findPinned(request: AffinityRequest, nowMs: number): string | undefined {
-    // After a rollback, the next deploy has the same name, and must not begin with the users of the last one.
-    const shown =
-      this.isShared || this.isMoving
-        ? [this.nameOf(this.#versionSlotInCookie(request, nowMs))]
-        : this.#cookie.find(request, nowMs).map(({ names }) => names);
-    const { main, versionSlots } = this.#plan;
-    const isOpen = (name: string): boolean => Object.hasOwn(versionSlots, name) || (this.isMoving && name === main);
-    return shown.flatMap((name) => name ?? []).find(isOpen);
+  /** While a version is kept, a request of an open page goes to the version that has served the page. */
+  #assignToPage(request: AffinityRequest, nowMs: number): VersionAssignment {
+    const versionSlot = this.#versionSlotInCookie(request, nowMs);
+    // The cookie of a node may come from another machine, where that node has another version.
+    if (versionSlot !== null && this.isShared) return { versionSlot, setCookie: null };
+    return { versionSlot: versionSlot ?? this.#versionSlotOfUnmarkedPage(request), setCookie: null, isDrawn: true };
   }
 
   /**
-   * Whether a user of the main version goes to the new one with this request. An open page stays with its version. So does a client
-   * without cookies, because nothing could keep it at the new one.
+   * Each page load since the oldest kept version was replaced has set the cookie, so a browser without it has an older page. But a read
+   * with no cookie of Limpet may have lost them on its way, to an asset host or in a CDN.
    */
-  #isDueToMove(request: AffinityRequest, view: View | null): boolean {
-    const shift = view && placementRingOf(view).rules.shift;
-    if (shift === null || shift.from !== this.#plan.move?.fromVersionSlot) return false;
-    if (classifyRequest(request) === 'in-page') return false;
-    const [cookie] = ownCookies.flatMap((name) => readCookie(request.header('cookie'), name));
-    return cookie !== undefined && drawOf(digest(this.#rankKey, cookie)) * shiftBuckets < shift.below;
+  #versionSlotOfUnmarkedPage(request: AffinityRequest): number {
+    const hasAllCookies = request.header('cookie')?.includes(`${nodeCookie}=`) || isWriteOfPage(request);
+    const oldest = this.#kept.at(-1);
+    return hasAllCookies && oldest !== undefined ? oldest.versionSlot : this.usualVersionSlot;
+  }
+
+  /** Whether the node of a kept version must let this user go. `KeptVersionRoute` then sets the cookie of a page. */
+  #leavesKept(request: AffinityRequest): boolean {
+    return this.hasKept && (classifyRequest(request) === 'page-load' || !this.isSplit);
+  }
+
+  /** The version in the request's `--version-header` or `--version-cookie`. */
+  #findAsked(request: AffinityRequest): string | null {
+    return this.#chooseBy({ ...this.#plan, shares: {} }, request, 0);
+  }
+
+  /** The version in Limpet's own cookie, unless it is kept or gone. */
+  #findPinned(request: AffinityRequest, nowMs: number): string | null {
+    const versionSlot = this.#versionSlotInCookie(request, nowMs);
+    return this.isKept(versionSlot) ? null : this.nameOf(versionSlot);
+  }
+
+  #drawByShare(request: AffinityRequest, draw: number): string {
+    return this.#chooseBy({ ...this.#plan, header: null, cookie: null }, request, draw) ?? this.main;
+  }
+
+  #chooseBy(rules: VersionRules, request: AffinityRequest, draw: number): string | null {
+    const isKnown = (version: string): boolean => this.versionSlotOf(version) !== null;
+    return chooseVersion(rules, (name) => request.header(name), isKnown, draw)?.version ?? null;
   }
 
   /** The Set-Cookie line that pins a user to this version. Null if the user is already pinned to it, or the version is unknown. */

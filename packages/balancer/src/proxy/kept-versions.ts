@@ -1,6 +1,7 @@
 import {
   familyOf,
   invitesSharedCaches,
+  isMidShift,
   type Member,
   overridesMax,
   type PinTarget,
@@ -23,7 +24,7 @@ export interface MoveContext extends RequestServices {
   readonly moveUser: (family: SessionFamily, to: PinTarget) => boolean;
 }
 
-/** Whether the request needs a `KeptVersionRoute`. While users move in steps, only the files of a build do. */
+/** Whether the request needs a `KeptVersionRoute`. While sessions move in steps, only the files of a build do. */
 export function needsVersionRoute(request: ProxyRequest): boolean {
   const { hasKept, isMoving } = request.settings.versions;
   return hasKept || (isMoving && isAsset(request));
@@ -56,7 +57,9 @@ export class KeptVersionRoute {
     this.#versions = request.settings.versions;
     this.#kind = classifyRequest(request.affinityRequest);
     this.isAsset = isAsset(request);
-    this.#untried = this.isAsset ? this.#versions.assetVersionSlots : [];
+    const { view } = context.cluster;
+    const servesSeveral = this.#versions.hasKept || (view !== null && isMidShift(view));
+    this.#untried = this.isAsset && servesSeveral ? this.#versions.assetVersionSlots : [];
   }
 
   /** What an attempt has to wait for, or null. When half of the deadline is over, the request goes to whichever version serves. */
@@ -105,6 +108,7 @@ export class KeptVersionRoute {
   #lookUpIn(versionSlot: number): void {
     this.lookupVersionSlot = versionSlot;
     this.#request.session = null;
+    this.#request.isAssetLookup = true;
   }
 
   /** The old version serves this page after all, so the move must not happen in the middle of it. */

@@ -128,6 +128,8 @@ export class ProxyRequest {
   sessionPermit: SessionPermit | null = null;
   /** A write that has not run, and whose client has left before it could be told so. */
   isDroppedWrite = false;
+  /** The user's version lacks this asset, so Limpet has asked another. The response says nothing about either's health. */
+  isAssetLookup = false;
 
   readonly attempts = new AttemptHistory();
   readonly receivedMs = performance.now();
@@ -171,7 +173,7 @@ export class ProxyRequest {
     this.declared = this.keyed !== null || (routes.length > 0 && isReplayable(routes, head.method, head.path));
     const hasChoice = this.session === null && settings.versions.isOpen;
     this.assignment = hasChoice
-      ? settings.versions.assign(this.affinityRequest, choiceInputsNow(), Math.random(), services.cluster.view)
+      ? settings.versions.assign(this.affinityRequest, choiceInputsNow(), Math.random())
       : null;
   }
 

@@ -43,10 +43,11 @@ export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) =
   return { view, open, rank };
 }
 
-/** Members that a request without a session may go to: those of its version slot, else of the main one, else any. */
+/** Members that a request without a session may go to: those of its version slot, else of the main one or its successor, else any. */
 export function openTo({ open, view }: RoutingTable, versionSlot: number | null): readonly NodeId[] {
   const main = view.homing?.main ?? 0;
-  return open.get(versionSlot ?? main) ?? open.get(main) ?? [...open.values()].flat();
+  const successor = view.homing?.shift?.to ?? main;
+  return open.get(versionSlot ?? main) ?? open.get(main) ?? open.get(successor) ?? [...open.values()].flat();
 }
 
 export interface SessionlessRequest {

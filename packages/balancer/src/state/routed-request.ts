@@ -18,6 +18,7 @@ export interface RoutedRequest {
   readonly receivedMs: number;
   readonly hasClientLeft: boolean;
   readonly isDroppedWrite: boolean;
+  readonly isAssetLookup: boolean;
   readonly attempts: {
     readonly prior: PriorResponse | null;
     readonly node: string | null;

@@ -16,7 +16,7 @@ import type { RoutedRequest } from '../state/routed-request.ts';
 export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
-export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts' | 'isDroppedWrite'>;
+export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts' | 'isDroppedWrite' | 'isAssetLookup'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels' | 'worker' | 'refused'>;
@@ -57,7 +57,8 @@ export class Traffic {
    * balancer has responded without asking a node.
    */
   record(lane: ParserKind, { status, sinceMs }: ResponseStats, route: RouteSummary | null, beganMs: number): void {
-    const counts = this.#counterOf(route?.attempts.node ?? null);
+    // A version is judged by the requests of its nodes.
+    const counts = this.#counterOf(route === null || route.isAssetLookup ? null : route.attempts.node);
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null) return;

@@ -21,7 +21,7 @@ export interface VersionPlan extends VersionRules {
   readonly versionSlots: Readonly<Record<string, number>>;
   /** The old versions that deploys keep for open pages, the newest first. They are not in `versionSlots`. */
   readonly kept?: readonly { readonly name: string; readonly versionSlot: number }[];
-  /** A deploy moves the users of the main version to this one in steps. The shift of the view says how far it has come. */
+  /** A deploy is about to replace the main version with this one. The shift of the view says how many sessions have moved. */
   readonly move?: { readonly fromVersionSlot: number; readonly to: string };
   /** By name, where other machines may share the store. Their version slots, and often their names, stand for other versions. */
   readonly builds?: Readonly<Record<string, { readonly digest: string; readonly isCanary: boolean }>>;

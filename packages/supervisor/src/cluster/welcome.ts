@@ -70,7 +70,7 @@ function planVersions({ options, desired, sessionLog }: ClusterContext): Version
   // Page loads leave a kept version for the main one, also while that is being replaced.
   const isLeft = (name: string): boolean => name === rollout?.from && (kept.length === 0 || name !== desired.main.name);
   const open = versions.filter((version) => version.kept === undefined && !isLeft(version.name));
-  const isInSteps = rollout?.kind === 'move' && rollout.from === desired.main.name && rollout.overMs > 0;
+  const isReplaced = rollout?.from === desired.main.name && rollout.kind !== 'stop-first';
   const { app } = options;
   const builds = versions.flatMap((version, at) => {
     const isCanary = at > 0 && version.kept === undefined && version.name !== rollout?.to;
@@ -83,7 +83,7 @@ function planVersions({ options, desired, sessionLog }: ClusterContext): Version
     shares: Object.fromEntries(open.map(({ name, share }) => [name, share])),
     versionSlots: Object.fromEntries(open.map(({ name, versionSlot }) => [name, versionSlot])),
     ...(kept.length > 0 && { kept }),
-    ...(isInSteps && { move: { fromVersionSlot: desired.main.versionSlot, to: rollout.to } }),
+    ...(isReplaced && { move: { fromVersionSlot: desired.main.versionSlot, to: rollout.to } }),
     ...(builds.length > 0 && { builds: Object.fromEntries(builds) }),
   };
 }
