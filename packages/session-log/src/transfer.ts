@@ -56,6 +56,14 @@ async function withRepository<Result>(
   }
 }
 
+/** A repository goes by the time of day, also for how long it remembers requests and their keys. */
+function moveToTimeOfDay(record: WorkingRecord, aheadMs: number): void {
+  const move = (at: number): number => Math.floor(at - aheadMs);
+  for (const time of ['createdAt', 'expiresAt', 'touchedAt'] as const) record[time] = move(record[time]);
+  for (const [request, entry] of record.log) record.log.set(request, { ...entry, at: move(entry.at) });
+  for (const [key, entry] of record.kept) record.kept.set(key, { ...entry, until: move(entry.until) });
+}
+
 /**
  * Makes the repository have the live sessions of the log in `folder`, and ends those of `copies` that the log no longer has. `willCopy` gets
  * all copies before the first is written. `aheadMs`: how far the log's clock was ahead. Repeating it is harmless.
@@ -76,8 +84,7 @@ export function transferToRepository(
       writes = [];
     };
     for (const record of readLiveSessions(folder)) {
-      for (const time of ['createdAt', 'expiresAt', 'touchedAt'] as const)
-        record[time] = Math.floor(record[time] - aheadMs);
+      moveToTimeOfDay(record, aheadMs);
       ended.delete(record.id);
       await write(record.id, record);
     }

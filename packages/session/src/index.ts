@@ -47,3 +47,4 @@ export type { RepositoryEngine, RepositoryEngineOptions } from './stores.ts';
 /** Loads the repository and sealed-cookie engines on demand, so that they do not slow down every start. */
 export const loadStores = () => import('./stores.ts');
 export { safe, unknown, unwritable } from './engine/engine.ts';
+export { toTimeOfDay } from './engine/time-of-day.ts';

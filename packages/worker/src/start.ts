@@ -283,7 +283,7 @@ function answerSessionQuestions({ control, store }: WorkerWithStore, readsOwnCoo
     }
     if (message.kind === 'find') {
       const { sequence, name } = message;
-      void findSession(store.sessions, name)
+      void findSession(store.sessions, store.engine, name)
         .catch(() => null)
         .then((session) => control.send({ kind: 'found', sequence, session }));
     }

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, test } from 'vitest';
+import { gapsInHours, startWithClockGap } from '../../sessions/clock-gap.ts';
 import { endClusters, startClusterForFile } from '../../support/cluster.ts';
 import { isFastify, kinds, type Operation, type Step } from './programs.ts';
 import { isSameAsUnderNode, numRuns, programsApp, type Site, startUnderNode } from './run-program.ts';
@@ -19,6 +20,19 @@ afterAll(() => {
 test.each(kinds)('an adopted store does what the memory store does in generated programs: %s', (kind) =>
   fc.assert(isSameAsUnderNode(kind, underNode, underLimpet), { numRuns }),
 );
+
+describe.each(gapsInHours)('on two nodes whose clock is %i hours ahead of the time of day', (hours) => {
+  let site: Site;
+  beforeAll(async () => {
+    const cluster = await startWithClockGap(hours, { app: programsApp, nodes: 2 }, startClusterForFile);
+    site = { url: cluster.url };
+    return () => cluster.stop();
+  });
+
+  test.each(kinds)('an adopted store does what the memory store does: %s', (kind) =>
+    fc.assert(isSameAsUnderNode(kind, underNode, site), { numRuns: Math.ceil(numRuns / 3) }),
+  );
+});
 
 const request = (variant: 'sparing' | 'eager', ...operations: Operation[]): Step => ({
   by: 'request',

@@ -78,6 +78,7 @@ export class LogEngine implements Engine {
   readonly #took = new Map<string, number>();
   #refusals: Pick<LogStats, 'refused' | 'whyRefused'> = { refused: 0 };
   readonly survey: SessionSource;
+  readonly now: () => number;
 
   constructor(options: LogEngineOptions) {
     const { node, incarnation, rank, log, now, deadlineMs } = options;
@@ -114,6 +115,7 @@ export class LogEngine implements Engine {
     this.#eviction = new Eviction(log, sessions);
     this.#endAll = endAll;
     this.survey = survey;
+    this.now = now;
     const parts = { ownership, sessions, handedOver, housekeeping, notes, endAll, waiters, eviction: this.#eviction };
     this.#background = new Background(options, parts);
   }

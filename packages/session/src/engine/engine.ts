@@ -104,6 +104,8 @@ export interface Sealer {
 export interface Engine {
   /** Present if sessions are stored in cookies. `parse` then decrypts the session, and `open` must follow at once. */
   readonly sealer?: Sealer;
+  /** The clock of the sessions' times, in Unix milliseconds. Absent if that is the time of day. `toTimeOfDay` converts. */
+  readonly now?: (() => number) | undefined;
   /**
    * Makes the next `open` revalidate the cached session, because the client may have seen another process's change. Absent if no other
    * process can change it, or if every `open` reads the store. `wasElsewhere`: the client is known to come from another process.

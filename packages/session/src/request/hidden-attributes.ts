@@ -87,6 +87,9 @@ export function idleTimeoutAfterChange(
   return stored !== undefined && isSameEncoding(stored, life) ? undefined : life;
 }
 
+/** The longest idle timeout of a store's session: twenty years. The session log has 32 bits for a time in seconds. */
+export const lifeMsMax = 20 * 365 * 24 * 3_600_000;
+
 let hasWarned = false;
 
 /** Warns once if `--absolute` ends sessions before their cookie's `maxAge`. */
@@ -94,12 +97,15 @@ export function warnOfCappedTimeout({ attributes, createdAt, expiresAt }: Sessio
   if (hasWarned || expiresAt === 0 || isEvictable(attributes.get(idleTimeoutAttribute))) return;
   const lifeMs = readIdleTimeout(attributes.get(idleTimeoutAttribute));
   if (lifeMs === null || lifeMs <= expiresAt - createdAt) return;
+  const [asked, most] = [lifeMs, expiresAt - createdAt].map(formatLife);
+  // The session's two times are read from the clock one after the other, so equal limits may differ by a moment.
+  if (asked === most) return;
   hasWarned = true;
-  const [asked, most] = [lifeMs, expiresAt - createdAt].map(formatHours);
   process.emitWarning(
-    `the cookie of a session has a maxAge of ${asked}, and every session ends after ${most}: its user has to sign in again then; raise --absolute, or lower maxAge`,
+    `the cookie of a session has a maxAge of ${asked}${lifeMs === lifeMsMax ? ' or more' : ''}, and every session ends after ${most}: its user has to sign in again then; raise --absolute, or lower maxAge`,
     { code: 'LIMPET_SESSION_CUT' satisfies WarningCode },
   );
 }
 
-const formatHours = (ms: number): string => `${Number((ms / 3_600_000).toFixed(2))} h`;
+const formatLife = (ms: number): string =>
+  ms < 3_599_500 ? `${Math.round(ms / 1_000)} s` : `${Number((ms / 3_600_000).toFixed(2))} h`;

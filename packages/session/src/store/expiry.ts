@@ -1,8 +1,9 @@
 import { type Encoded, idleTimeoutAttribute, isEvictable, readIdleTimeout } from '@limpet/core';
 import { decode, encode, isSameEncoding } from '../codec/codec.ts';
 import { asJson } from '../codec/storable.ts';
-import type { SessionHandle } from '../engine/engine.ts';
-import { idleTimeoutAfterChange } from '../request/hidden-attributes.ts';
+import type { Engine, SessionHandle } from '../engine/engine.ts';
+import { toTimeOfDay } from '../engine/time-of-day.ts';
+import { idleTimeoutAfterChange, lifeMsMax } from '../request/hidden-attributes.ts';
 import { decodeOnce } from './values.ts';
 
 /*
@@ -49,8 +50,6 @@ export interface IdleRule {
 const jitterMs = 10;
 /** The time between a middleware's own computation of an expiry and its save may be a hundredth of the `maxAge`, up to this. */
 const requestMsMax = 1_000;
-/** Twenty years. The session log has 32 bits for a time in seconds. */
-const lifeMsMax = 20 * 365 * 24 * 3_600_000;
 
 let lastCookie: { readonly bytes: Encoded; readonly cookie: CookieData } | null = null;
 
@@ -73,11 +72,12 @@ const expiryOf = ({ expires }: CookieData): number =>
   typeof expires === 'string' ? Date.parse(expires) : expires ? Number(expires) : Number.NaN;
 
 /** The session's cookie with its current expiry; null if it has none. Callers must not change it. */
-export function cookieOf(session: Timed, now: number): CookieData | null {
+export function cookieOf(session: Timed, engine: Engine): CookieData | null {
   const stored = storedCookie(session);
   if (stored === null || !slides(stored)) return stored;
+  const endsAt = toTimeOfDay(engine, session.touchedAt) + Number(stored.originalMaxAge);
   // The engine has found the session alive. After a takeover it may know only an earlier use.
-  return { ...stored, expires: new Date(Math.max(now + 1, session.touchedAt + Number(stored.originalMaxAge))) };
+  return { ...stored, expires: new Date(Math.max(Date.now() + 1, endsAt)) };
 }
 
 /** The engine ends a session with a sliding cookie itself. */
@@ -118,15 +118,15 @@ export function changeExpiry(
   wanted: WantedExpiry,
   idle: IdleRule,
   isEmpty: boolean,
-  now: number,
+  engine: Engine,
 ): ExpiryChange {
   const stored = storedCookie(session);
-  const cookie = nextCookie(session, stored, wanted, now);
+  const cookie = nextCookie(session, stored, wanted, engine);
   const isSetting = cookie !== stored && (cookie === null || stored === null || !hasSameSettings(cookie, stored));
   const change: ExpiryChange = { attributes: [], isSetting };
   if (cookie !== stored) change.attributes.push([cookieAttribute, cookie && encodeCookie(cookie)]);
   const life = session.attributes.get(idleTimeoutAttribute);
-  const ms = wanted.lifeMs ?? lifeOf(cookie, now);
+  const ms = wanted.lifeMs ?? lifeOf(cookie);
   const mayEvict = isEmpty || (ms === null && idle.isEvictable);
   const isSame = wanted.lifeMs === null ? cookie === stored && life !== undefined : isNear(ms, readIdleTimeout(life));
   if (isSame && mayEvict === isEvictable(life)) return change;
@@ -141,9 +141,14 @@ export function changeExpiry(
 }
 
 /** Returns `stored` if that can stay. A caller that has not changed the settings leaves those of an overlapping request alone. */
-function nextCookie(session: Timed, stored: CookieData | null, wanted: WantedExpiry, now: number): CookieData | null {
+function nextCookie(
+  session: Timed,
+  stored: CookieData | null,
+  wanted: WantedExpiry,
+  engine: Engine,
+): CookieData | null {
   const { cookie, read, isSliding } = wanted;
-  if (cookie === null && read === null) return cookieOf(session, now);
+  if (cookie === null && read === null) return cookieOf(session, engine);
   if (cookie === null || stored === null) return isSliding ? { ...cookie, expires: undefined } : withoutSliding(cookie);
   const isUnchanged = !!read && hasSameSettings(cookie, read);
   if (isSliding) {
@@ -152,7 +157,7 @@ function nextCookie(session: Timed, stored: CookieData | null, wanted: WantedExp
     return isDone ? stored : { ...settings, expires: undefined };
   }
   // The write counts as a use, which must not move the expiry.
-  if (isUnchanged && Object.is(expiryOf(cookie), expiryOf(read))) return cookieOf(session, now);
+  if (isUnchanged && Object.is(expiryOf(cookie), expiryOf(read))) return cookieOf(session, engine);
   const isSame = !slides(stored) && hasSameSettings(cookie, stored) && Object.is(expiryOf(cookie), expiryOf(stored));
   return isSame ? stored : withoutSliding(cookie);
 }
@@ -163,9 +168,9 @@ function withoutSliding(cookie: CookieData | null): CookieData | null {
   return rest;
 }
 
-function lifeOf(cookie: CookieData | null, now: number): number | null {
+function lifeOf(cookie: CookieData | null): number | null {
   if (cookie !== null && slides(cookie)) return Number(cookie.originalMaxAge);
-  return cookie !== null && hasLifetime(cookie) ? expiryOf(cookie) - now : null;
+  return cookie !== null && hasLifetime(cookie) ? expiryOf(cookie) - Date.now() : null;
 }
 
 function encodeCookie(cookie: CookieData): Encoded {

@@ -2,6 +2,7 @@ import { IncomingMessage } from 'node:http';
 import { type Encoded, LimpetError, type SessionId, TransientMap } from '@limpet/core';
 import { type SessionHandle, safe, unloadedBy, type Verdict } from '../engine/engine.ts';
 import { assignError, warnOnce } from '../engine/request-errors.ts';
+import { toTimeOfDay } from '../engine/time-of-day.ts';
 import { warnUncaught } from '../middleware/refusal.ts';
 import { assertReadable, isReadable } from '../request/hidden-attributes.ts';
 import { type CurrentExchange, currentExchange, trackExchanges } from '../runtime/runtime.ts';
@@ -193,11 +194,11 @@ export class SessionStore implements RequestStore {
     const request = this.#requestOf(null);
     const { values } = this.rules;
     const show = (handle: SessionHandle): StoredSession | null => {
-      const now = Date.now();
-      const isIdle = handle.lifeMs !== null && now > handle.touchedAt + handle.lifeMs;
+      const engine = this.rules.engine();
+      const isIdle = handle.lifeMs !== null && Date.now() > toTimeOfDay(engine, handle.touchedAt) + handle.lifeMs;
       if (handle.deleted || isIdle || this.commits.isExpired(handle) || !isReadable(handle)) return null;
       if (!this.rules.owns(handle.attributes, null)) return null;
-      return showSession(readCells(handle, values), readCookie(handle, now), values);
+      return showSession(readCells(handle, values), readCookie(handle, engine), values);
     };
     this.#call(request, () => this.#onAll(request, () => work(show)), callback);
   }
@@ -259,7 +260,7 @@ export class SessionStore implements RequestStore {
     const shared = this.#shared?.of(id, sid);
     if (shared !== undefined) request?.share(shared);
     const cells = readCells(handle, values, shared?.cells);
-    const base: Base = { store: this, id, sid, cells, cookie: readCookie(handle, Date.now()), shared };
+    const base: Base = { store: this, id, sid, cells, cookie: readCookie(handle, this.rules.engine()), shared };
     const session = showSession(cells, base.cookie, values);
     markRead(session, base);
     if (request?.current?.id === id && !request.current.isGenerated) {

@@ -139,7 +139,7 @@ export class StoreCommits {
       return false;
     let isEmpty = true;
     for (const name of attributes) isEmpty &&= !isAppData(name);
-    if (changeExpiry(handle, expiry, rules.idle, isEmpty, Date.now()).attributes.length > 0) return false;
+    if (changeExpiry(handle, expiry, rules.idle, isEmpty, rules.engine()).attributes.length > 0) return false;
     if (rules.labels(handle, own.sid, own.req).length > 0) return false;
     rules.engine().touch(handle);
     own.isUsed = true;
@@ -257,7 +257,7 @@ export class StoreCommits {
     const hasValues = set.size + remove.length > 0;
     const schema = hasValues ? schemaAfterChange(handle) : undefined;
     if (schema !== undefined) set.set(schemaAttribute, schema);
-    const expiry = changeExpiry(handle, write.expiry, this.#rules.idle, isEmpty, Date.now());
+    const expiry = changeExpiry(handle, write.expiry, this.#rules.idle, isEmpty, this.#rules.engine());
     const labels = this.#rules.labels(handle, write.sid, write.own?.req ?? null);
     for (const [name, value] of labels.length === 0 ? expiry.attributes : [...expiry.attributes, ...labels]) {
       if (value === null) remove.push(name);

@@ -1,5 +1,6 @@
 import { type Encoded, idleTimeoutAttribute } from '@limpet/core';
 import { decode, isSameEncoding } from '../codec/codec.ts';
+import type { Engine } from '../engine/engine.ts';
 import { isReservedName } from '../request/facade.ts';
 import { schemaAttribute } from '../request/hidden-attributes.ts';
 import { type CookieData, cookieAttribute, cookieOf, isCookie, type Timed } from './expiry.ts';
@@ -60,8 +61,8 @@ export function readCells({ attributes }: Timed, format: ValueFormat, shared?: M
 }
 
 /** A session of `session()` has no cookie data, and express-session cannot do without. */
-export const readCookie = (session: Timed, now: number): CookieData | null =>
-  cookieOf(session, now) ?? (session.attributes.has(storeAttributes.name) ? null : {});
+export const readCookie = (session: Timed, engine: Engine): CookieData | null =>
+  cookieOf(session, engine) ?? (session.attributes.has(storeAttributes.name) ? null : {});
 
 /** The object that the app gets. */
 export function showSession(cells: Cells, cookie: CookieData | null, format: ValueFormat): StoredSession {

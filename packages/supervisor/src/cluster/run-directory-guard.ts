@@ -59,6 +59,7 @@ export class RunDirectoryGuard {
     for (const path of this.#files) this.#remember(path);
     if (this.#isWhole()) {
       this.#renewLog();
+      this.#sessionLog?.recordClockGap();
       return;
     }
     this.#isBusy = true;

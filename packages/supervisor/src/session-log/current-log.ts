@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Config } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import { hasMissingFiles, holdLogs } from '@limpet/session-log';
 import { clockZeroNow } from '@limpet/transport';
 import type { SaveOutcome } from '../base/events.ts';
@@ -25,6 +26,9 @@ export interface CurrentLogParts extends Pick<LogFolderSettings, 'clockZeroMs' |
   readonly options: Config;
 }
 
+/** A smaller change of the gap between the cluster's clock and the time of day is not worth a write. */
+const gapToleranceMs = 1_000;
+
 /** The log folder of the running cluster. */
 export class CurrentLog {
   readonly path: string;
@@ -34,6 +38,7 @@ export class CurrentLog {
   #loaded: readonly string[];
   #loadedBytes: number;
   #wasDeleted = false;
+  #claimedAheadMs = 0;
   #held: ReturnType<typeof holdLogs> | null = null;
 
   constructor({ path, run, options, clockZeroMs, loaded, loadedBytes = 0 }: CurrentLogParts) {
@@ -48,6 +53,10 @@ export class CurrentLog {
   /** The folder that the workers write to. */
   get logs(): string {
     return logsIn(this.path);
+  }
+
+  get #aheadMs(): number {
+    return this.clockZeroMs - clockZeroNow();
   }
 
   get #settings(): LogFolderSettings {
@@ -79,6 +88,12 @@ export class CurrentLog {
   /** Records this supervisor and its options in the folder. Throws when it cannot. */
   claim(): void {
     claimLogFolder(this.path, this.#run, this.#settings);
+    this.#claimedAheadMs = this.#aheadMs;
+  }
+
+  /** After a reboot, only the folder tells how far the cluster's clock was from the time of day. If that write fails, the next call repeats it. */
+  recordClockGap(): void {
+    if (Math.abs(this.#aheadMs - this.#claimedAheadMs) > gapToleranceMs) attempt(() => this.claim(), undefined);
   }
 
   /** Keeps the loaded sessions open until the first view: before the workers have opened them, nobody else could restore them. */
@@ -135,7 +150,7 @@ export class CurrentLog {
       removeLogFolder(path, this.#run);
       return isNeeded ? { sessions: 0, unsaved: expected, why, ms: 0 } : null;
     }
-    const folder = { ...this.#settings, path, aheadMs: this.clockZeroMs - clockZeroNow() };
+    const folder = { ...this.#settings, path, aheadMs: this.#aheadMs };
     const isOwnerless = !existsSync(ownerFileIn(path));
     const outcome = await saveLog(folder, this.#run, expected, signal);
     const missing = (this.#wasDeleted || isOwnerless) && outcome.why === null ? expected - outcome.sessions : 0;

@@ -152,6 +152,15 @@ test.each([
   expect(events).toMatchObject([{ kind: version === null ? 'sessions-set-aside' : 'sessions-loaded' }]);
 });
 
+test('keeps a session through a sleep of the machine and a power cut after it', async () => {
+  const log = write(await start(), 1);
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 8 * 3_600_000);
+  onTestFinished(() => clock.mockRestore());
+  log.recordClockGap();
+  changeJson(ownerFileIn(log.path), { boot: 'earlier' });
+  expect(versionIn(await start())).toBe(1);
+});
+
 test('does not load a left log after another store or an earlier release has served', async () => {
   write(await start(), 1);
   await load({ store: 'sealed' });

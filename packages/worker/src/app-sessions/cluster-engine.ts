@@ -33,10 +33,12 @@ export class ClusterEngine implements Engine {
   readonly #local: Engine;
   /** Null with a repository, where every worker can read and write every session itself. */
   readonly #log: LogEngine | null;
+  readonly now: Engine['now'];
 
   constructor(options: ClusterEngineOptions) {
     this.#options = options;
     this.#local = options.engine;
+    this.now = options.engine.now;
     this.#log = options.engine instanceof LogEngine ? options.engine : null;
   }
 
@@ -95,7 +97,7 @@ export class ClusterEngine implements Engine {
       applyChange(handle, change);
       handle.mark = { ...mark, version: mark.version + 1 };
       handle.deleted ||= destroy;
-      handle.touchedAt = Date.now();
+      handle.touchedAt = (this.now ?? Date.now)();
       return verdict;
     });
   }

@@ -107,7 +107,7 @@ export class PrimaryCalls {
     const copy = await this.#repeat(waitMs, (leftMs) =>
       this.#call<SessionCopy | null>(this.#primaryOf(id), { kind: 'open', id, isRead }, leftMs),
     );
-    return copy && handleOf(copy);
+    return copy && handleOf(copy, this.#options.engine);
   }
 
   /** Records a use. Nothing waits for that, and later calls arrive after it. */
@@ -141,7 +141,7 @@ export class PrimaryCalls {
       const members = Object.values(view?.members ?? {});
       const results = await Promise.all(members.map((one) => this.#call(one, { kind: 'list', names }, leftMs, add)));
       const isWhole = view === views.current && members.length > 0 && !results.includes(undefined);
-      return isWhole ? [...found.values()].map(handleOf) : undefined;
+      return isWhole ? [...found.values()].map((copy) => handleOf(copy, this.#options.engine)) : undefined;
     });
   }
 
@@ -295,9 +295,9 @@ function copyOf({
 }
 
 /** The worker of an earlier release does not send the last use. */
-const handleOf = (copy: SessionCopy): SessionHandle => ({
+const handleOf = (copy: SessionCopy, { now = Date.now }: Engine): SessionHandle => ({
   ...copy,
-  touchedAt: copy.touchedAt ?? Date.now(),
+  touchedAt: copy.touchedAt ?? now(),
   lifeMs: copy.lifeMs ?? null,
   log: new Map(),
   live: null,

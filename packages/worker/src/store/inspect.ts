@@ -12,7 +12,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import type { SessionLocation } from '@limpet/session';
-import { type Engine, randomRequestId } from '@limpet/session';
+import { type Engine, randomRequestId, toTimeOfDay } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
@@ -47,13 +47,13 @@ export function describeSession(record: WorkingRecord, attributesMax: number): H
 }
 
 /** The session of this id or short hash. Null when this node is not its primary. */
-export async function findSession(source: SessionSource, name: string): Promise<HeldSession | null> {
+export async function findSession(source: SessionSource, engine: Engine, name: string): Promise<HeldSession | null> {
   const id = /^[0-9a-f]{8}$/.test(name) ? await findHash(source, name) : (name as SessionId);
   const record = id === null ? null : source.record(id);
   if (record === null || record.deleted) return null;
-  const { mark, createdAt } = record;
+  const createdAt = toTimeOfDay(engine, record.createdAt);
   const buddies = source.buddiesOf(record.id);
-  return { ...describeSession(record, foundAttributesMax), version: mark.version, createdAt, buddies };
+  return { ...describeSession(record, foundAttributesMax), version: record.mark.version, createdAt, buddies };
 }
 
 /** For `limpet session`. Resolves with whether the session is stored. A sealed session exists only in its cookie, so none is created. */
