@@ -148,7 +148,8 @@ export function applyLimits(server: Http1Server, limits: ClientLimits): void {
   // Node silently drops further lines. One extra line lets `buildRequestHead` detect the excess.
   server.maxHeadersCount = headerLines + 1;
   server.headersTimeout = requestTimeMs === 0 ? headTimeMs : Math.min(headTimeMs, requestTimeMs);
-  server.requestTimeout = requestTimeMs;
+  // Node reads 32 bits of it, so 50 days would become 7 hours.
+  server.requestTimeout = requestTimeMs < 2 ** 32 ? requestTimeMs : 0;
 }
 
 /** Parse errors and timeouts get an error page. Other errors mean a broken connection or a failed handshake. */

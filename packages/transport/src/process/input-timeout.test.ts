@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { afterInput, InputTimeout } from './input-timeout.ts';
 
 async function connectedPair(): Promise<readonly [Socket, Socket]> {
@@ -57,4 +57,17 @@ test('afterInput waits for what arrives while another socket is read', async () 
   stall(20);
   await settle();
   expect(secondEnd.bytesRead).toBe(4);
+});
+
+test.each([30, 365])('waits %i days, which no timer of Node can, and as long again after a refresh', (days) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const [act, ms] = [vi.fn(), days * 86_400_000];
+  const timeout = new InputTimeout(act, ms);
+  vi.advanceTimersByTime(ms - 1);
+  timeout.refresh();
+  vi.advanceTimersByTime(ms - 1);
+  expect(act).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(100);
+  expect(act).toHaveBeenCalledOnce();
 });

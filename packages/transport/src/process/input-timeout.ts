@@ -8,17 +8,29 @@ export function afterInput(act: () => void): void {
   setImmediate(() => setImmediate(act));
 }
 
+/** Almost 25 days. Node fires a longer timer at once. */
+const timerMsMax = 2 ** 31 - 1;
+
 /** A timeout for something that arrives on a socket. It fires only if it is not cleared by what has arrived until then. */
 export class InputTimeout {
   readonly #timer: NodeJS.Timeout;
+  /** A time above `timerMsMax` passes in several equal laps. */
+  #lapsDone = 0;
   #isDue = false;
 
   constructor(act: () => void, ms: number) {
-    this.#timer = setTimeout(() => {
+    const laps = Math.ceil(ms / timerMsMax);
+    const onLap = (): void => {
+      this.#lapsDone += 1;
+      if (this.#lapsDone < laps) {
+        this.#timer.refresh();
+        return;
+      }
       this.#isDue = true;
       // Timers run before the poll of the same turn.
       setImmediate(() => this.#isDue && act());
-    }, ms);
+    };
+    this.#timer = setTimeout(onLap, laps > 1 ? Math.ceil(ms / laps) : ms);
   }
 
   clear(): void {
@@ -28,6 +40,7 @@ export class InputTimeout {
 
   /** Starts the time again. */
   refresh(): void {
+    this.#lapsDone = 0;
     this.#isDue = false;
     this.#timer.refresh();
   }
