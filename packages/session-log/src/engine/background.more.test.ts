@@ -378,12 +378,13 @@ describe('workers that share a small budget', () => {
     expect([countEnded(full, users.slice(0, 30)), countEnded(full, users.slice(100))]).toEqual([30, 0]);
   });
 
-  test('evict provisional sessions before all others, the oldest first, and none that has come back', () => {
+  test('evict the sessions that never came back by their age, whether they are provisional or have no lifetime', () => {
     const workers = startWorkers(nodeFiles, bytesMax).slice(0, 2) as [TestWorker, TestWorker];
     const [worker] = workers;
     const crawl = (): SessionId => worker.request(null, 4_000, { isProvisional: true }).id;
-    const kept = [visit(worker), signIn(worker), worker.request(crawl(), null).id];
-    const crawled = fill(workers, 0.749, crawl);
+    const kept = [signIn(worker), worker.request(crawl(), null).id];
+    let created = 0;
+    const crawled = fill(workers, 0.749, () => (created++ % 2 === 0 ? crawl() : visit(worker)));
     for (let left = 100; left > 0; left -= 1) crawl();
     expect([kept, crawled.slice(0, 90), crawled.slice(110)].map((ids) => countEnded(worker, ids))).toEqual([0, 90, 0]);
   });

@@ -31,7 +31,6 @@ export class Eviction {
   readonly #log: SessionLog;
   readonly #sessions: PrimarySessions;
   readonly #queues: Record<EvictionClass, EvictionQueue> = {
-    provisional: unknownQueue(),
     unreturned: unknownQueue(),
     returned: unknownQueue(),
   };
@@ -45,8 +44,7 @@ export class Eviction {
 
   /** A session has been created. */
   created(id: SessionId): void {
-    const { provisional, unreturned } = this.#queues;
-    const entry = provisional.isAll || unreturned.isAll ? this.#log.find(id) : null;
+    const entry = this.#queues.unreturned.isAll ? this.#log.find(id) : null;
     const evictionClass = entry && evictionClassOf(entry);
     if (entry === null || evictionClass === null) return;
     const queue = this.#queues[evictionClass];
@@ -56,7 +54,6 @@ export class Eviction {
 
   /** Sessions have come from another log. */
   reset(): void {
-    this.#queues.provisional.isAll = false;
     this.#queues.unreturned.isAll = false;
     this.#queues.returned = unknownQueue();
   }

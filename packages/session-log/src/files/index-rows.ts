@@ -138,8 +138,8 @@ export class IndexRows {
   /** Whether the session is in this log, and `evictionClassOf` would give this class. It allocates nothing. */
   isOfClass(row: number, log: number, wanted: EvictionClass): boolean {
     const word = (this.#pageOf(row).words[wordOf(row) + logAt] ?? 0) & ~checkBits;
-    if (wanted === 'provisional') return (word & ~evictableBit) === (log | provisionalBit);
-    return word === (log | evictableBit | (wanted === 'returned' ? returnedBit : 0));
+    if (wanted === 'returned') return word === (log | evictableBit | returnedBit);
+    return word === (log | evictableBit) || (word & ~evictableBit) === (log | provisionalBit);
   }
 
   hasReturned(row: number): boolean {

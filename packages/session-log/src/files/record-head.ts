@@ -93,13 +93,13 @@ export interface SessionSummary {
   readonly isProvisional: boolean;
 }
 
-/** The sessions that may be ended to make room, in the order in which they go. The last two classes have no lifetime. */
-export const evictionClasses = ['provisional', 'unreturned', 'returned'] as const;
+/** The sessions that may be ended to make room, in the order in which they go. Of those that have returned, only the ones without a lifetime may. */
+export const evictionClasses = ['unreturned', 'returned'] as const;
 export type EvictionClass = (typeof evictionClasses)[number];
 
 /** Null for a session that must stay. */
 export function evictionClassOf({ isProvisional, isEvictable, hasReturned }: SessionSummary): EvictionClass | null {
-  if (isProvisional) return 'provisional';
+  if (isProvisional) return 'unreturned';
   if (!isEvictable) return null;
   return hasReturned ? 'returned' : 'unreturned';
 }
