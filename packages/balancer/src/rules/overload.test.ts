@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type LoadPeriod, OverloadRule } from './overload.ts';
 
@@ -11,12 +12,16 @@ interface Clients {
   readonly timeoutMs: number;
   readonly fromMs?: number;
   readonly toMs?: number;
+  /** Each sends its next request when it has a response, or a second after a refusal. */
+  readonly repeats?: boolean;
 }
 
 interface Situation {
   readonly clients: readonly Clients[];
   /** Whether other work blocks the event loop at this time. */
   readonly isBlocked?: (nowMs: number) => boolean;
+  /** A minute by default. */
+  readonly forMs?: number;
 }
 
 interface ModelRequest {
@@ -25,8 +30,11 @@ interface ModelRequest {
   period: LoadPeriod | null;
 }
 
-/** Runs a node that serves its requests in their order, for a minute in steps of 1 ms. Returns the times of refusals and of responses in time. */
-function run({ clients: kinds, isBlocked = () => false }: Situation): { refused: number[]; served: number[] } {
+/** Runs a node that serves its requests in their order, in steps of 1 ms. Returns the times of refusals and of responses in time. */
+function run({ clients: kinds, isBlocked = () => false, forMs = 60_000 }: Situation): {
+  refused: number[];
+  served: number[];
+} {
   const waiting = new Set<ModelRequest>();
   const rule = new OverloadRule(() => [...waiting].map(({ sentMs }) => sentMs));
   const [refused, served, rests]: [number[], number[], number[]] = [[], [], []];
@@ -41,9 +49,13 @@ function run({ clients: kinds, isBlocked = () => false }: Situation): { refused:
     leave(request);
     rule.countResponse(request.sentMs, (rests.at(-50) ?? -500) <= nowMs - 500, waiting.delete(request), nowMs);
     if (nowMs - request.sentMs < request.clients.timeoutMs) served.push(nowMs);
+    if (request.clients.repeats) send(request.clients, nowMs);
   };
   const send = (clients: Clients, sentMs: number): void => {
-    if (!rule.admits(sentMs)) return void refused.push(sentMs);
+    if (!rule.admits(sentMs)) {
+      if (clients.repeats) at(sentMs + 1_000, () => send(clients, sentMs + 1_000));
+      return void refused.push(sentMs);
+    }
     const request: ModelRequest = { clients, sentMs, period: rule.enter() };
     waiting.add(request);
     if (clients.workMs !== null) unread.push(request);
@@ -53,7 +65,7 @@ function run({ clients: kinds, isBlocked = () => false }: Situation): { refused:
     });
   };
   let freeAtMs = 0;
-  for (let nowMs = 0; nowMs < 60_000; nowMs++) {
+  for (let nowMs = 0; nowMs < forMs; nowMs++) {
     for (const act of due.get(nowMs) ?? []) act();
     for (const clients of kinds) {
       const { perSecond, fromMs = 0, toMs = Number.POSITIVE_INFINITY } = clients;
@@ -95,11 +107,12 @@ describe('in an overload', () => {
       'whose clients give up after two to four seconds',
       { clients: [2_000, 2_500, 3_000, 3_500, 4_000].map((timeoutMs) => pages(30, { timeoutMs })) },
     ],
+    ['in which a few clients are patient', { clients: [pages(140), pages(10, { timeoutMs: 60_000 })] }],
     ['beside long polls', { clients: [pages(150), polls(10, 30_000)] }],
     ['that begins with a block', { clients: [pages(150)], isBlocked: (ms) => ms > 2_000 && ms < 10_000 }],
   ])('%s, the node comes to serve nearly all that it can in time', (_, situation) => {
-    const lastTenSeconds = run(situation).served.filter((ms) => ms >= 50_000);
-    expect(lastTenSeconds.length).toBeGreaterThan(950);
+    const lastHundredSeconds = run({ ...situation, forMs: 150_000 }).served.filter((ms) => ms >= 50_000);
+    expect(lastHundredSeconds.length).toBeGreaterThan(9_200);
   });
 
   test('nothing is refused before clients give up, or once the load has fallen', () => {
@@ -145,4 +158,29 @@ test.each<[string, Situation]>([
   ],
 ])('refuses nothing for %s', (_, situation) => {
   expect(run(situation).refused).toEqual([]);
+});
+
+test('after any history, clients who never give up are soon refused nothing', () => {
+  const between = (min: number, max: number): fc.Arbitrary<number> => fc.noBias(fc.integer({ min, max }));
+  const rush = fc.record({
+    perSecond: between(20, 200),
+    workMs: between(5, 50),
+    waitMs: between(0, 500),
+    timeoutMs: between(1_000, 3_000),
+    fromMs: between(0, 10_000),
+    toMs: between(15_000, 20_000),
+  });
+  const patient = fc.record({ perSecond: between(20, 500), workMs: between(5, 50), repeats: fc.boolean() });
+  let limited = 0;
+  fc.assert(
+    fc.property(fc.array(rush, { minLength: 1, maxLength: 2 }), patient, (history, load) => {
+      const toMs = load.repeats ? 21_000 : 70_000;
+      const clients = [...history, { ...load, fromMs: 20_000, toMs, timeoutMs: 1e9 }];
+      const lastRefusalMs = run({ clients, forMs: 70_000 }).refused.at(-1) ?? 0;
+      if (lastRefusalMs > 20_000) limited += 1;
+      expect(lastRefusalMs).toBeLessThan(50_000);
+    }),
+    { numRuns: 60 },
+  );
+  expect(limited).toBeGreaterThan(10);
 });

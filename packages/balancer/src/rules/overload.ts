@@ -20,6 +20,21 @@ const calmMs = 3_000;
 const waitShare = 0.6;
 /** A node may always have this many requests. */
 const backlogMin = 16;
+/** The last request of a trial waits for about this share of that time. The share rises by the step after a trial that has shown nothing. */
+const [trialShare, trialStep] = [1.05, 0.25];
+
+/**
+ * Under the limit nobody waits long enough to give up, so refusals cannot show that it is still needed. A trial raises the limit until the
+ * backlog has reached it once. A limit that stayed up until clients give up would lose every request that came in the meantime.
+ */
+interface LimitTrial {
+  readonly share: number;
+  /** The raised limit; 0 once the backlog has reached it. */
+  backlogMax: number;
+  /** As in a `LoadPeriod`, since the trial began. */
+  givenUp: number;
+  patient: number;
+}
 
 /** A stretch of a node's work. A request keeps the one in which it was sent, and gives it back when it leaves. */
 export class LoadPeriod {
@@ -72,6 +87,9 @@ export class OverloadRule {
   #limitedUntilMs = 0;
   /** Since the limit was set, there has been a period in which few clients gave up. */
   #hasHelped = false;
+  #trial: LimitTrial | null = null;
+  /** When the requests of the last trial, or those from before the limit, are over. */
+  #clearedAtMs = 0;
 
   /** `listWaiting`: when each request was sent whose client still waits for its response. */
   constructor(listWaiting: () => readonly number[]) {
@@ -82,6 +100,12 @@ export class OverloadRule {
   admits(nowMs: number): boolean {
     const isWorking = nowMs - this.#respondedAtMs < this.#clientTimeoutMs;
     if (nowMs >= this.#limitedUntilMs || !isWorking || this.#backlog < this.#backlogMax) return true;
+    const trial = this.#trial;
+    if (trial !== null && trial.backlogMax > 0) {
+      if (this.#backlog < trial.backlogMax) return true;
+      trial.backlogMax = 0;
+      this.#clearedAtMs = nowMs + 2 * this.#clientTimeoutMs;
+    }
     this.#period.refused += 1;
     return false;
   }
@@ -142,24 +166,44 @@ export class OverloadRule {
     return nowMs - sentMs > overtakenFactor * (nowMs - this.#newestSentMs);
   }
 
-  /** `periods`: those that show how quickly the node serves. */
-  #limit(periods: readonly LoadPeriod[], nowMs: number): void {
+  /** How many requests the node serves in the time for which clients wait. `periods`: those that show how quickly it serves. */
+  #countServedInTime(periods: readonly LoadPeriod[]): number {
     let [responses, tookMs] = [0, 0];
     for (const period of periods) {
       responses += period.responses;
       tookMs += period.toMs - period.fromMs;
     }
-    this.#backlogMax = Math.max(backlogMin, (responses / tookMs) * waitShare * this.#clientTimeoutMs);
-    this.#limitedUntilMs = nowMs + clearingFactor * this.#clientTimeoutMs;
+    return (responses / tookMs) * this.#clientTimeoutMs;
+  }
+
+  #limit(periods: readonly LoadPeriod[], nowMs: number): void {
+    this.#backlogMax = Math.max(backlogMin, waitShare * this.#countServedInTime(periods));
+    this.#clearedAtMs = nowMs + clearingFactor * this.#clientTimeoutMs;
+    this.#limitedUntilMs = this.#clearedAtMs;
+    this.#trial = null;
     this.#hasHelped = false;
   }
 
-  /** Call at the end of a period in which the node was busy and requests were refused. */
+  /** Call at the end of a period in which the node was busy, and requests were refused or a trial's backlog grew. */
   #renewLimit(nowMs: number): void {
     if (!this.#clientsGiveUp) {
       this.#hasHelped = true;
       this.#limitedUntilMs = Math.max(this.#limitedUntilMs, nowMs + calmMs);
+      if (nowMs >= this.#clearedAtMs) this.#raiseLimit();
     } else if (this.#hasHelped) this.#limit([this.#period], nowMs);
+  }
+
+  /** Ends the limit if the clients of the last trial have waited. Otherwise begins the next trial. */
+  #raiseLimit(): void {
+    const last = this.#trial;
+    if (last !== null && last.givenUp < givenUpShare * last.patient) {
+      this.#limitedUntilMs = 0;
+      return;
+    }
+    const share = last !== null && last.givenUp < givenUpMin ? last.share + trialStep : trialShare;
+    const backlogMax = share * this.#countServedInTime([this.#last, this.#period]);
+    this.#trial = { share, backlogMax, givenUp: 0, patient: 0 };
+    this.#clearedAtMs = Number.POSITIVE_INFINITY;
   }
 
   #endPeriod(nowMs: number): void {
@@ -168,7 +212,13 @@ export class OverloadRule {
     const isBusy = 2 * period.busyResponses > period.responses;
     const hasGrown = period.least - this.#last.least > growthShare * period.responses + fewRequests;
     this.#growing = isBusy && hasGrown ? [...this.#growing, period].slice(-periodsMin) : [];
-    if (isBusy && period.refused > 0) this.#renewLimit(nowMs);
+    const trial = this.#trial;
+    if (trial !== null) {
+      trial.givenUp += period.givenUp;
+      trial.patient += period.patient;
+    }
+    const isFilling = trial !== null && hasGrown && nowMs < this.#limitedUntilMs;
+    if (isBusy && (period.refused > 0 || isFilling)) this.#renewLimit(nowMs);
     for (const earlier of this.#counted) {
       earlier.isInBacklog = earlier.pending > 0 && !this.#isOvertaken(earlier.toMs, nowMs);
       if (!earlier.isInBacklog) this.#backlog -= earlier.pending;
