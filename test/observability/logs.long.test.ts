@@ -92,12 +92,12 @@ test('secrets: cookies, sessions, headers and queries, in both lanes, while node
 test('the end: every request has its line, and what a node said of a request names it', async () => {
   const lines = ['access.log.1', 'access.log'].flatMap(readLines);
   expect(lines).toHaveLength(asked);
-  const ended = cluster.events.find(({ msg }) => msg === 'a request ended the node that ran it');
+  const ended = cluster.events.find(({ msg }) => msg === 'a request may have ended the node that ran it');
   const culprit = lines.find(({ request }) => request === ended?.request);
   expect(culprit).toMatchObject({ path: '/exit' });
   const { code, stdout } = await runLimpet(['logs', '--run-dir', cluster.runDir]);
   expect([code, stdout]).toEqual([
     0,
-    expect.stringContaining(`b1 a request ended the node that ran it (request ${ended?.request}`),
+    expect.stringContaining(`b1 a request may have ended the node that ran it (request ${ended?.request}`),
   ]);
 });

@@ -48,7 +48,8 @@ export function recordCrash(
   const isAnswered = !isSerial && suspects.isAnswered(route);
   const isSingledOut = suspicion === 'alone' || thrower === request.id;
   const isBystander = !isSingledOut && (thrower !== undefined || isEventStream);
-  const isCertain = isSerial || (isSingledOut && !isAnswered);
+  // The only open request may have waited for its database while a timer ended the worker.
+  const isCertain = isSerial || (thrower === request.id && !isAnswered);
   if (!isBystander) suspects.recordCrash(route, request.session, { ended, isCertain }, performance.now());
   if (!isAnswered) return suspicion;
   return suspicion === 'alone' ? 'among' : 'unsure';

@@ -99,8 +99,22 @@ test('counts a crash against the running request although its client has left', 
   await sendAndLeave(get('/export', [cookie]));
   await sleep(promptCloseMs + 50);
   end('self');
-  await until(() => warnings.includes('a request ended the node that ran it'));
+  await until(() => warnings.includes('a request may have ended the node that ran it'));
   expect(urlsAt(cluster.worker(n2))).toEqual([]);
+});
+
+test('serves a page to many users side by side, although it was the only open request when a worker hung', async () => {
+  const responses: ServerResponse[] = [];
+  const end = await startBlocked(2, 1, (_, response) => void responses.push(response));
+  const report = raw(port, get('/report', [cookie]));
+  await letBalancerRun();
+  end('self');
+  cluster.settle();
+  await report;
+  const later = Array.from({ length: 10 }, () => raw(port, get('/report')));
+  await until(() => responses.length === later.length);
+  for (const response of responses) response.end();
+  for (const { status } of await Promise.all(later)) expect(status).toBe(200);
 });
 
 test('does not count a crash against a long poll that the living worker had closed', async () => {

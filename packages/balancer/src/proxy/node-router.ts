@@ -557,7 +557,7 @@ export class NodeRouter implements Router {
 
   #reportCulprit(): void {
     const who = requesterOf(this.#request);
-    this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
+    this.#context.log.warn({ ...who, ended: this.#ended }, 'a request may have ended the node that ran it');
   }
 }
 
