@@ -110,7 +110,21 @@ describe('the balancer', () => {
     expect(countClosed()).toBe(closed);
   });
 
-  test('closes an HTTP/1.0 connection after the response, whatever it asks for', async () => {
+  test('keeps an HTTP/1.0 connection for as long as its requests ask for that', async () => {
+    const client = await rig.ask(
+      request('/kept', ['Connection: Keep-Alive'], 'GET', '', '1.0') + request('/last', [], 'GET', '', '1.0'),
+    );
+    await client.closed();
+    expect(client.responses.finals.map(({ body }) => body)).toEqual(['GET /kept', 'GET /last']);
+    expect(client.text.match(/(?<=connection: ).*/gi)).toEqual(['keep-alive', 'close']);
+  });
+
+  test('closes an HTTP/1.0 connection after a response without a length, whatever it asks for', async () => {
+    rig.upstream.script = (got, connection) => {
+      rig.upstream.script = respondWithTarget;
+      const head = responseTo(got, '').replace(/content-length: 0/i, 'Transfer-Encoding: chunked');
+      connection.send(`${head}8\r\nGET /d25\r\n0\r\n\r\n`);
+    };
     const client = await rig.ask(
       request('/d25', ['Connection: keep-alive'], 'GET', '', '1.0') + request('/ignored', [], 'GET', '', '1.0'),
     );
@@ -217,7 +231,13 @@ describe('the balancer', () => {
     ['a refused request', 'GET / HTTP/1.1\r\nHost: a b\r\n\r\n', 400],
     ['a refused coding', request('/', ['Transfer-Encoding: ,chunked'], 'POST', '0\r\n\r\n'), 400],
     ['TRACE', request('/', [], 'TRACE'), 405],
-    ['HTTP/1.0', request('/', ['Connection: keep-alive'], 'GET', '', '1.0'), 200],
+    ['HTTP/1.0', request('/', [], 'GET', '', '1.0'), 200],
+    ['HTTP/1.0 with keep-alive and close', request('/', ['Connection: keep-alive, close'], 'GET', '', '1.0'), 200],
+    [
+      'chunks in HTTP/1.0',
+      request('/', ['Connection: keep-alive', 'Transfer-Encoding: chunked'], 'POST', '0\r\n\r\n', '1.0'),
+      400,
+    ],
   ])('runs no request behind %s', async (_, first, status) => {
     const before = rig.upstream.requests.length;
     const client = rig.client();

@@ -170,7 +170,8 @@ export function readRequest(text: string, from = 0): Reading<ReadRequest> {
 function isLast({ method, version, fields }: ReadRequest): boolean {
   const connection = tokensOf(fields, 'connection');
   const isUpgrade = connection.includes('upgrade') && tokensOf(fields, 'upgrade').includes('websocket');
-  return version === '1.0' || connection.includes('close') || isUpgrade || method === 'CONNECT';
+  const isKept = version === '1.1' || connection.includes('keep-alive');
+  return !isKept || connection.includes('close') || isUpgrade || method === 'CONNECT';
 }
 
 /** Every request of a connection, and how the text goes on after the last. */

@@ -4,6 +4,7 @@ import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
 import { resetConnection } from '../connection/closing.ts';
 import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { discardBytesMin, discardMs, lingerMs } from '../limits/limits.ts';
+import { connectionTokens } from './fields.ts';
 import { formatLines, HeaderLines } from './header-lines.ts';
 import type { Page } from './page.ts';
 import type { ResponseHead } from './response-head.ts';
@@ -97,8 +98,7 @@ export class ClientDownstream implements Downstream {
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
     this.status = status;
     this.sinceMs = performance.now();
-    // A connection is not kept for HTTP/1.0: the client may be a proxy that forwards `Connection` blindly (RFC 9112 §9.3, C.2.2).
-    this.isLast ||= !this.#request.complete || this.#request.httpVersion !== '1.1' || isUntilClose;
+    this.isLast ||= !this.#request.complete || isUntilClose || !this.#mayPersist(status, lines);
     if (isUntilClose) this.#response.useChunkedEncodingByDefault = false;
     // Node throws if trailers are announced to a client that cannot get chunks.
     const own = this.#request.httpVersion === '1.1' ? lines : HeaderLines.ofList(lines).without(isTrailerField).list;
@@ -111,6 +111,16 @@ export class ClientDownstream implements Downstream {
     else this.#response.writeHead(status, statusText, all);
     this.#isUntilClose =
       this.isLast && !this.#response.chunkedEncoding && !HeaderLines.ofList(own).has('content-length');
+  }
+
+  /** A client of HTTP/1.0 has to ask for keep-alive, as `ab -k` does. It knows no chunks, so a body needs a length (RFC 9112 §9.3). */
+  #mayPersist(status: number, lines: readonly string[]): boolean {
+    const { httpVersion, headers, method } = this.#request;
+    if (httpVersion === '1.1') return true;
+    // Node's parser has to agree, or it reads no further request. Alone it would also obey `Proxy-Connection`.
+    if (!this.#response.shouldKeepAlive || !connectionTokens(headers.connection ?? '').includes('keep-alive'))
+      return false;
+    return method === 'HEAD' || status === 204 || status === 304 || HeaderLines.ofList(lines).has('content-length');
   }
 
   /** `flushHeaders` alone would write the head as UTF-8. It is still needed for a response that has no body. */
