@@ -39,6 +39,7 @@ import {
   openingBytes,
   opensConnection,
 } from './connection-ids.ts';
+import { isBrowser } from './new-client-groups.ts';
 import type { PoolPins } from './pool-pins.ts';
 import { type ChosenEndpoint, candidateNamed, resolveAffinityKey } from './resolve-key.ts';
 import { cookiesSet, routeOf, type SetCookie, sessionIdsFromResponse } from './session-ids.ts';
@@ -71,8 +72,13 @@ export class AffinityResolver {
   beginsSession = false;
   /** The session id detected in the last response. */
   given: DetectedId | null = null;
+  /** The request is a new program's, and may go to another upstream than its parallel calls. */
+  readonly isUngrouped: boolean;
+  /** The client may have got Limpet's cookie since it sent this request, so a detected id is not enough. */
+  mayHaveCookie = false;
 
-  constructor(pool: PoolPins, request: AffinityRequest, nowMs: number) {
+  /** `groupsPrograms`: the parallel first requests of a program stay together, as a browser's always do. */
+  constructor(pool: PoolPins, request: AffinityRequest, nowMs: number, groupsPrograms = true) {
     this.#pool = pool;
     this.#request = request;
     // Loops, here and in `onResponse`: V8 does not optimize flatMap, and every request passes here.
@@ -86,7 +92,9 @@ export class AffinityResolver {
     this.#affinityKeys = isOfConnection ? [affinityKey, ...own] : own;
     this.#link = pool.link.find(request, nowMs)[0] ?? null;
     const isUnknown = pool.finders.length > 0 && this.#affinityKeys.length === 0;
-    this.#clientGroup = isUnknown ? pool.clientGroup.nameOf(request) : null;
+    this.isUngrouped =
+      isUnknown && !groupsPrograms && !isBrowser(request) && request.header('user-agent') !== undefined;
+    this.#clientGroup = isUnknown && !this.isUngrouped ? pool.clientGroup.nameOf(request) : null;
   }
 
   /**
@@ -237,7 +245,7 @@ export class AffinityResolver {
     // The user's next request may reach another balancer before that has been told of a new id.
     const isFreshKnown = this.given !== null && this.#pool.balancers === 1 && isSessionName(this.given.name);
     const isKnown = this.given === null ? this.#affinityKeys.some(isDetected) : isFreshKnown;
-    return isKnown && !this.#affinityKeys.some(isInserted);
+    return isKnown && !this.mayHaveCookie && !this.#affinityKeys.some(isInserted);
   }
 
   /** Whether `readBody` needs the next piece of the response body. */

@@ -1,8 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import type { Welcome } from '@limpet/config';
 import type { NodeId, Stickiness } from '@limpet/core';
-import { afterEach, expect, test } from 'vitest';
-import { get, raw, spreadDraws, startNamed, TestCluster, type TestClusterOptions } from '../../testing/harness.ts';
+import { afterEach, describe, expect, test } from 'vitest';
+import {
+  get,
+  raw,
+  spreadDraws,
+  startNamed,
+  TestCluster,
+  type TestClusterOptions,
+  until,
+} from '../../testing/harness.ts';
 
 const clusters: TestCluster[] = [];
 afterEach(async () => {
@@ -216,4 +224,71 @@ test('pins by its own cookie when all users get the same id-like value', async (
   const users = await Promise.all(Array.from({ length: spreadDraws }, () => raw(port, get('/'))));
   expect(new Set(users.map(({ body }) => body)).size).toBeGreaterThan(1);
   for (const { head, body } of users) expect(await nodesOf(port, showing(cookiesOf(head)), '/', 3)).toEqual([body]);
+});
+
+test("sets its cookie after the app's token, and keeps that user at the node of the sign-in", async () => {
+  const [port] = await serve((path) => (path === '/login' ? { 'Set-Cookie': 'token=eyJhbGci.eyJpZCI.c2ln' } : {}));
+  const { head, body } = await raw(port, get('/login'));
+  expect(cookiesOf(head).map((pair) => pair.split('=')[0])).toEqual(['token', 'limpet-node']);
+  expect(await nodesOf(port, showing(cookiesOf(head)))).toEqual([body]);
+});
+
+describe('the parallel first calls of a client', () => {
+  const program = ['User-Agent: k6'];
+  const cookies: Record<string, string> = {
+    '/id': `sid=${randomUUID()}`,
+    '/number': 'user=7',
+    '/token': 'token=eyJhbGci',
+  };
+
+  /** Starts two nodes. The result sends requests one by one, and has them answered in their order once all have arrived. */
+  async function start(welcome: Partial<Welcome> = {}, hasLimpetSessions = false) {
+    const cluster = new TestCluster({ nodes: 2, welcome });
+    clusters.push(cluster);
+    const held: (() => void)[] = [];
+    const port = await startNamed(cluster, (name) => ({ url = '' }, response) => {
+      if (!hasLimpetSessions) response.setHeader('limpet-sessions', 'none');
+      response.setHeader('Set-Cookie', cookies[url] ?? []);
+      held.push(() => response.end(name));
+    });
+    return async (paths: readonly string[], lines: readonly string[] = program) => {
+      const calls: ReturnType<typeof raw>[] = [];
+      for (const path of paths) {
+        calls.push(raw(port, get(path, lines)));
+        await until(() => held.length === calls.length);
+      }
+      for (const call of calls) {
+        held.shift()?.();
+        await call;
+      }
+      return Promise.all(calls);
+    };
+  }
+
+  test.each([
+    { nodes: 2, what: 'a fresh cluster' },
+    { nodes: 2, what: 'an app that signs in with a JWT', before: ['/token'] },
+    { nodes: 2, what: "an app with Limpet's sessions", before: ['/id'], hasLimpetSessions: true },
+    { nodes: 1, what: 'an app that has set a session id', before: ['/id'] },
+    { nodes: 1, what: "an app that has set a user's number", before: ['/number'] },
+    { nodes: 1, what: 'an app that keeps users in its memory', welcome: { keepsUsersInMemory: true } },
+    { nodes: 1, what: 'a browser', lines: [...program, 'Accept-Language: en'] },
+  ])('reach $nodes of two nodes for $what', async ({ nodes, before = [], welcome, hasLimpetSessions, lines }) => {
+    const call = await start(welcome, hasLimpetSessions);
+    await call(before);
+    const responses = await call(Array(8).fill('/'), lines);
+    expect(new Set(responses.map(({ body }) => body)).size).toBe(nodes);
+  });
+
+  test.each([
+    ['/id', '/'],
+    ['/', '/id'],
+    ['/number', '/'],
+  ])("keep the app's very first sign-in, with %s before %s", async (...paths) => {
+    const call = await start();
+    const responses = await call(paths);
+    const jar = new Map(responses.flatMap(({ head }) => cookiesOf(head)).map((pair) => [pair.split('=')[0], pair]));
+    const [next] = await call(['/'], [...program, ...showing([...jar.values()])]);
+    expect(next?.body).toBe(responses[paths.findIndex((path) => path !== '/')]?.body);
+  });
 });

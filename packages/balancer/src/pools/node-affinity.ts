@@ -1,6 +1,7 @@
 import {
   type CandidateAddress,
   type DetectedId,
+  isState,
   type Member,
   mcpHeader,
   type NodeId,
@@ -15,6 +16,7 @@ import { AffinityResolver } from '../affinity/affinity-resolver.ts';
 import { connectionOf, mayNameId, openingBytes, opensConnection } from '../affinity/connection-ids.ts';
 import { nodeCandidates, nodeStickiness, nodeTag, planNodePool } from '../affinity/node-pool.ts';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
+import { cookiesSet } from '../affinity/session-ids.ts';
 import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { findSession } from '../rules/find-session.ts';
@@ -56,6 +58,10 @@ export class NodeAffinity {
   readonly #withSessions = new Set<number>();
   /** A response has set a session id of the app's own. */
   #hasIds = false;
+  /** A response has set a cookie that may stand for something in the app's memory, unlike a JWT. */
+  #hasPlainCookies = false;
+  /** When the ungrouped call of a program last got Limpet's cookie, in the time of `performance.now()`. */
+  ungroupedCookieMs = Number.NEGATIVE_INFINITY;
 
   constructor(table: PinTable, misses: AffinityMissLog, sharePins: () => void) {
     this.#table = table;
@@ -88,6 +94,17 @@ export class NodeAffinity {
   /** The cluster has or had several nodes. One that is away now will be back. */
   get isSpread(): boolean {
     return this.#nodes.length > 1;
+  }
+
+  /** Whether the app may keep sessions in its process, so that a program's parallel first calls have to reach one node. */
+  get groupsPrograms(): boolean {
+    if (!this.isDefault) return true;
+    return this.#isNeeded !== false && (this.#misses.losesMemory || this.hasSeenSignIn);
+  }
+
+  /** A response may have begun a session of the app's own. */
+  get hasSeenSignIn(): boolean {
+    return this.#hasIds || this.#hasPlainCookies;
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
@@ -163,7 +180,11 @@ export class NodeAffinity {
   }
 
   /** Shares new pins with the other balancers. `given`: the id that the app has set. */
-  onResponse(given: DetectedId | null): void {
+  onResponse(response: ResponseForAffinity, given: DetectedId | null): void {
+    if (!this.#hasPlainCookies && response.setCookies.length > 0)
+      this.#hasPlainCookies = cookiesSet(response, Date.now()).some(
+        ({ name, value }) => !isState(value) && !name.endsWith('.sig'),
+      );
     if (given !== null) this.#hasIds = true;
     this.#sharePins();
   }
@@ -249,13 +270,22 @@ export class NodeAffinityRequest {
     // A single node may get others by `limpet scale`. Until then, only a user who gets a cookie of the app gets Limpet's, too.
     const isAlone = !this.#affinity.isSpread && setCookies.length === 0;
     const isNeedless = this.#affinity.isDefault && (hasSessions || isAlone);
-    const lines = resolver.onResponse(
-      new ResponseForAffinity(head, setCookies),
-      choiceInputsNow(),
-      hasSession || isNeedless,
-    );
-    this.#affinity.onResponse(resolver.given);
-    head.addCookies(lines);
+    head.addCookies(this.#learn(resolver, new ResponseForAffinity(head, setCookies), hasSession || isNeedless));
+  }
+
+  /**
+   * Learns from the response, and returns the cookies to add. The app's very first session may begin among a program's ungrouped calls, whose
+   * cookies must not lead away from it: that sign-in replaces the cookie of an earlier response, and a later response sets none.
+   */
+  #learn(resolver: AffinityResolver, response: ResponseForAffinity, isBare: boolean): readonly string[] {
+    const affinity = this.#affinity;
+    const { isUngrouped } = resolver;
+    resolver.mayHaveCookie = isUngrouped && affinity.ungroupedCookieMs > this.#request.receivedMs;
+    const isAfterSignIn = isUngrouped && affinity.hasSeenSignIn && response.setCookies.length === 0;
+    const lines = resolver.onResponse(response, choiceInputsNow(), isBare || isAfterSignIn);
+    affinity.onResponse(response, resolver.given);
+    if (isUngrouped && lines.length > 0) affinity.ungroupedCookieMs = performance.now();
+    return lines;
   }
 
   /** Whether the response may open a connection that consists of many requests. */
@@ -290,7 +320,12 @@ export class NodeAffinityRequest {
   #resolverIn(routes: RoutingTable): AffinityResolver | null {
     const pins = this.#affinity.pinsFor(routes);
     if (this.#resolver !== null || pins === null) return this.#resolver;
-    this.#resolver = new AffinityResolver(pins, this.#request.affinityRequest, Date.now());
+    this.#resolver = new AffinityResolver(
+      pins,
+      this.#request.affinityRequest,
+      Date.now(),
+      this.#affinity.groupsPrograms,
+    );
     return this.#resolver;
   }
 }
