@@ -6,7 +6,7 @@ import { drain, eventsOf, openStream } from '../support/streams.ts';
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   // More requests of one session at once than a balancer takes by itself.
-  cluster = await startClusterForFile({ nodes: 2, balancers: 2, flags: ['--session-requests', '100'] });
+  cluster = await startClusterForFile({ nodes: 2, balancers: 2 });
 });
 afterAll(() => endClusters());
 

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, constants } from 'node:http2';
-import { clientLimitsDefault } from '@limpet/config';
 import { nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { answering, normal, responseHead } from '../rig/duties.ts';
@@ -63,12 +62,11 @@ describe('http2: requests', () => {
     rig.upstream.script = (got, connection) => void held.push(() => connection.send(responseTo(got, 'image')));
     const cookie = `JSESSIONID=${rig.cluster.sessionAt(nodeIdAt(1))}`;
     const images = Array.from({ length: streams }, (_, at) => ask(client, { ':path': `/${at}.png`, cookie }));
-    await until(() => held.length === clientLimitsDefault.sessionRequests);
+    await until(() => held.length === streams);
     rig.upstream.script = respondWithTarget;
     for (const respond of held) respond();
     const responses = await Promise.all(images);
     expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
-    expect(held).toHaveLength(clientLimitsDefault.sessionRequests);
   });
 
   test('cookies in crumbs: one line, joined with "; "', async () => {

@@ -50,9 +50,9 @@ export class SessionPlace<Target> {
   }
 
   #findEarlier(): SessionPlace<Target> | null {
-    const earlier = this.#earlier;
-    if (earlier === null) return null;
-    return earlier.#isOut ? earlier.#findEarlier() : earlier;
+    let earlier = this.#earlier;
+    for (; earlier !== null; earlier = earlier.#earlier) if (!earlier.#isOut) break;
+    return earlier;
   }
 
   #wake(): void {

@@ -91,7 +91,7 @@ export const clientLimitOptions = allTaking('now', {
   },
   addressConnections: {
     reader: whole(1, 1_000_000),
-    byDefault: '256',
+    byDefault: '1024',
     means:
       'Maximum connections from one address or IPv6 /64 network to each balancer. Further ones get 429 and are closed.',
     effect: 'A higher limit lets one client use more of --connections.',
@@ -112,9 +112,9 @@ export const clientLimitOptions = allTaking('now', {
   },
   sessionRequests: {
     reader: whole(1, 100_000),
-    byDefault: '32',
+    byDefault: '1024',
     means:
-      'Maximum number of concurrent requests of one session at each balancer. Further requests wait up to --deadline, and then get 429. A request that runs for more than two seconds, such as an event stream, no longer counts. A session may have eight times as many of those long requests.',
+      'Maximum number of concurrent requests of one session at each balancer. Eight times as many further requests may wait up to --deadline. A request gets 429 when it has waited that long, or at once if that many wait already. A request that has run for one to two seconds, such as an event stream, no longer counts. With those long requests, a session may run eight times the limit.',
     effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   answerTime: {
