@@ -130,7 +130,7 @@ test('keeps preferences, and ignores unknown values', async () => {
   expect((await json('GET', '/api/preferences')).data.preferences).toEqual({
     theme: 'dark',
     amounts: 'comma',
-    rows: 20,
+    rows: 10,
   });
   expect((await ask('GET', '/preferences')).text).toContain('data-theme="dark"');
 });

@@ -66,8 +66,8 @@ export interface Summary {
   readonly recent: readonly LedgerEntry[];
 }
 
-/** Bounds what a session keeps of the ledger: 40 entries are about 3 KB. */
-const recentMax = 40;
+/** Bounds what a session keeps of the ledger. With its transfers, the session has to fit into a sealed cookie of 2,800 bytes. */
+const recentMax = 10;
 
 export function summarise(entries: readonly LedgerEntry[]): Summary {
   const sums = new Map<string, CategorySum>();

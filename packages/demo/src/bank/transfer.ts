@@ -36,7 +36,8 @@ export interface TransferHistory {
 }
 
 export const emptyTransferHistory: TransferHistory = { sentCents: 0, transfers: [] };
-export const transfersMax = 50;
+/** So many fit into a sealed cookie beside the summary, even with the longest keys and payees. */
+export const transfersMax = 5;
 
 export interface TransferRequest {
   readonly key: string;

@@ -25,7 +25,7 @@ export function readAccount(req: Request): string | null {
   return account.length > 0 && account.length <= accountMax && !/\p{C}/u.test(account) ? account : null;
 }
 
-const keyPattern = /^[\x21-\x7e]{1,128}$/;
+const keyPattern = /^[\x21-\x7e]{1,64}$/;
 
 /** The transfer asked for, or what is wrong with it. The key is in the `Idempotency-Key` header or in the field `key`. */
 export function readTransfer(
@@ -37,7 +37,7 @@ export function readTransfer(
   const payee = field(req, 'payee');
   const cents = parseCents(field(req, 'amount'));
   const refused = (why: string) => ({ kind: 'refused', status: 400, why }) as const;
-  if (!keyPattern.test(key)) return refused('an Idempotency-Key of 1 to 128 visible characters is needed');
+  if (!keyPattern.test(key)) return refused('an Idempotency-Key of 1 to 64 visible characters is needed');
   if (payee.length === 0 || payee.length > payeeMax) return refused(`a payee of 1 to ${payeeMax} characters is needed`);
   if (cents === null) return refused('an amount like 12.50 is needed, at most 1,000,000');
   return { kind: 'request', request: { key, payee, cents } };
@@ -49,7 +49,7 @@ export function readPreferences(req: Request, present: Preferences = defaultPref
   return {
     theme: theme === 'auto' || theme === 'light' || theme === 'dark' ? theme : present.theme,
     amounts: amounts === 'point' || amounts === 'comma' ? amounts : present.amounts,
-    rows: /^(10|20|40)$/.test(rows) ? Number(rows) : present.rows,
+    rows: /^(5|10)$/.test(rows) ? Number(rows) : present.rows,
   };
 }
 

@@ -2,12 +2,12 @@ import type { Summary } from '../bank/ledger.ts';
 import { ledgerDelayMs } from '../bank/ledger.ts';
 import { ledgerLines } from '../bank/ledger-lines.ts';
 import type { Transfer, TransferHistory } from '../bank/transfer.ts';
-import { formatCents } from '../bank/transfer.ts';
+import { formatCents, transfersMax } from '../bank/transfer.ts';
 import { type Html, html } from './layout.ts';
 import type { Preferences } from './state.ts';
 
 export const accountMax = 40;
-export const payeeMax = 60;
+export const payeeMax = 40;
 
 const note = html`<p class="note">The ledger is a file of ${ledgerLines.toLocaleString('en')} made-up lines behind a delay of
 ${ledgerDelayMs} ms. It plays the slow database: after the first look the sums live in the session.</p>`;
@@ -97,8 +97,8 @@ ${form.problem === null ? null : html`<p class="problem" role="alert">${form.pro
 <input id="amount" name="amount" required inputmode="decimal" placeholder="12.50" autocomplete="off">
 <button>Transfer</button>
 </form>
-<p class="note">The form carries an idempotency key: sending it twice moves the money once. Transfers are kept in the
-session and end with it.</p>`;
+<p class="note">The form carries an idempotency key: sending it twice moves the money once. The session keeps the latest
+${transfersMax} transfers with their keys, and they end with it.</p>`;
 
 const choice = (name: string, value: string, chosen: string, label: string): Html => html`<label class="choice"><input
 type="radio" name="${name}" value="${value}"${value === chosen ? html` checked` : null}> ${label}</label>`;
@@ -110,7 +110,7 @@ export const preferencesPage = (
 ${choice('theme', 'light', preferences.theme, 'light')}${choice('theme', 'dark', preferences.theme, 'dark')}</fieldset>
 <fieldset><legend>Amounts</legend>${choice('amounts', 'point', preferences.amounts, '1,234.50')}
 ${choice('amounts', 'comma', preferences.amounts, '1.234,50')}</fieldset>
-<fieldset><legend>Transactions shown</legend>${['10', '20', '40'].map((rows) =>
+<fieldset><legend>Transactions shown</legend>${['5', '10'].map((rows) =>
   choice('rows', rows, String(preferences.rows), rows),
 )}</fieldset>
 <button>Keep</button>

@@ -9,7 +9,7 @@ export interface Preferences {
   readonly rows: number;
 }
 
-export const defaultPreferences: Preferences = { theme: 'auto', amounts: 'point', rows: 20 };
+export const defaultPreferences: Preferences = { theme: 'auto', amounts: 'point', rows: 10 };
 
 /** Everything the demo keeps in a session. Each attribute is replaced whole, never changed in place. */
 export interface DemoAttributes {
