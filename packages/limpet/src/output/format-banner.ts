@@ -74,7 +74,7 @@ export function explainNodes({
     );
   if (isFirstStart && wanted > 1)
     notes.push(
-      `The app runs in ${wanted} processes, which share no variables. If it keeps data for all users in a variable, start with --nodes 1.`,
+      `The app runs in ${wanted} processes, which share no variables. If it keeps data for all users in a variable or in a JSON file, start with --nodes 1.`,
     );
   return notes;
 }
