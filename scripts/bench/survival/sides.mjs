@@ -1,4 +1,4 @@
-// The three ways to run app.mjs. Each is made for a port and a folder, and has `start`, `deploy` and `stop`. A `start` after a `stop` finds what
+// The four ways to run app.mjs. Each is made for a port and a folder, and has `start`, `deploy` and `stop`. A `start` after a `stop` finds what
 // that has left in the folder. All programs run in the foreground, so that Ctrl-C ends them too.
 import { execFile, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -53,13 +53,15 @@ function makePm2(folder, apps) {
   };
 }
 
-/** One instance, because several would not share their sessions. In cluster mode, because only there `pm2 reload` has no break. */
-function makePm2Alone(port, folder) {
-  const pm2 = makePm2(folder, [{ name: 'app', exec_mode: 'cluster', instances: 1, env: { PORT: port } }]);
+/** pm2's cluster mode, in which its instances share one port and `pm2 reload` has no break. */
+function makePm2Cluster(port, folder, instances, env = {}) {
+  const pm2 = makePm2(folder, [{ name: 'app', exec_mode: 'cluster', instances, env: { PORT: port, ...env } }]);
   return {
     async start() {
       pm2.start();
-      await findServing(port);
+      // pm2 starts its instances one after the other, and an event must find them all.
+      const serving = new Set();
+      await waitUntil(async () => serving.add(await findServing(port)).size >= instances, { what: "pm2's instances" });
     },
     deploy: () => pm2.command('reload', 'app'),
     stop: pm2.stop,
@@ -77,6 +79,21 @@ function makeRedis(port, folder) {
       await waitUntil(async () => (await ping()).stdout.startsWith('PONG'), { what: 'Redis' });
     },
     stop: () => server && stopProcess(server, 'SIGTERM'),
+  };
+}
+
+async function makePm2WithRedis(port, folder) {
+  const redisPort = await reservePort();
+  const redis = makeRedis(redisPort, folder);
+  const pm2 = makePm2Cluster(port, folder, processes, { REDIS_URL: `redis://127.0.0.1:${redisPort}` });
+  return {
+    async start() {
+      for (const part of [redis, pm2]) await part.start();
+    },
+    deploy: pm2.deploy,
+    async stop() {
+      for (const part of [pm2, redis]) await part.stop();
+    },
   };
 }
 
@@ -136,4 +153,10 @@ async function makePeer(port, folder) {
   };
 }
 
-export const sides = { Limpet: makeLimpet, pm2: makePm2Alone, nginx: makePeer };
+export const sides = {
+  Limpet: makeLimpet,
+  // One instance, because several would not share their sessions.
+  pm2: (port, folder) => makePm2Cluster(port, folder, 1),
+  'pm2-redis': makePm2WithRedis,
+  nginx: makePeer,
+};

@@ -1,4 +1,4 @@
-// What users lose in a kill, a deploy and a restart, under Limpet and two usual setups. The sides take turns, and each round starts them afresh.
+// What users lose in a kill, a deploy and a restart, under Limpet and three usual setups. The sides take turns, and each round starts them afresh.
 // ROUNDS, SIDES and EVENTS change what is measured.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { missingProgram } from '../../../packages/limpet/dist/compare/server.js';
