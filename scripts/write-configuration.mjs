@@ -283,7 +283,7 @@ ${optionTable(groups.clientLimits)}
 
 ## Other names
 
-\`limpet check --json\` shows these options under another name. Both names work as a flag, a variable and a key.
+These options also have an older name, which still works as a flag, a variable and a key. The output of \`limpet check --json\` uses the older name.
 
 | other name | is the same as |
 |---|---|

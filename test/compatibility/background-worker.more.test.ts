@@ -8,8 +8,7 @@ import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const repository = fileURLToPath(new URL('../../', import.meta.url));
-const page = readFileSync(join(repository, 'docs/running.md'), 'utf8');
-const background = /```js\n(\/\/ background\.mjs\n.*?)```/s.exec(page)?.[1] ?? '';
+const background = readFileSync(join(repository, 'docs/deploy/background.mjs'), 'utf8');
 
 const site = `import { createServer } from 'node:http';
 import './background.mjs';

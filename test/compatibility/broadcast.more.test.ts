@@ -7,11 +7,7 @@ import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/c
 import { eventsOf, openStream } from '../support/streams.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const page = readFileSync(join(repositoryRoot, 'docs/sockets.md'), 'utf8');
-
-/** The code of the page below this heading. */
-const exampleOf = (heading: string): string =>
-  new RegExp(`^## ${heading}.*?^\`\`\`js\\n(.*?)^\`\`\`$`, 'ms').exec(page)?.[1] ?? '';
+const exampleOf = (name: string): string => readFileSync(join(repositoryRoot, 'docs/examples', name), 'utf8');
 
 /** What the page leaves to its readers: a database, and routes that show the prices. */
 const database = `import { readFileSync, writeFileSync } from 'node:fs';
@@ -25,16 +21,13 @@ app.post('/price', async (req, res) => res.json(await changePrice('A-17', Number
 
 /** The apps of the page in one, which also names its node in the answer. */
 function writeApp(): string {
-  const text = exampleOf('An event stream');
+  const text = exampleOf('event-stream.mjs');
   const folder = temporaryFolder();
   symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
   const named = text.replace("'cache-control': 'no-cache'", 'node: process.env.LIMPET_NODE');
   expect(named).not.toBe(text);
   writeFileSync(join(folder, 'app.mjs'), named + routes);
-  writeFileSync(
-    join(folder, 'prices.mjs'),
-    `import * as database from './database.mjs';\n${exampleOf('A cache that is cleared')}`,
-  );
+  writeFileSync(join(folder, 'prices.mjs'), exampleOf('prices.mjs'));
   writeFileSync(join(folder, 'database.mjs'), database);
   writeFileSync(join(folder, 'price'), '1');
   return folder;

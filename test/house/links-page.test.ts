@@ -5,6 +5,9 @@ import { describe, expect, test } from 'vitest';
 import { anchorsOf, linksOf } from './markdown.ts';
 import { readTree, repositoryRoot } from './tree.ts';
 
+// `npm ci` and `npm pack` run this too, but not with `--ignore-scripts`.
+execFileSync(process.execPath, [join(repositoryRoot, 'scripts/write-forwarding-pages.mjs')]);
+
 const pages = new Map(
   readTree(repositoryRoot)
     .filter(({ path }) => path.endsWith('.md'))

@@ -6,7 +6,6 @@ import { readCommandLine } from '../../packages/limpet/src/cli.ts';
 import { parseOptions } from '../sim/options.ts';
 import { commandBlocks, inlineCommands, splitCommands } from '../support/docs/page-commands.ts';
 import { ranElsewhere, ranNowhere } from '../support/docs/page-commands-elsewhere.ts';
-import { readmeApp } from '../support/docs/readme-app.ts';
 import { repositoryRoot } from './tree.ts';
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
@@ -71,8 +70,4 @@ describe('the commands of the manual', () => {
     expect(listed.filter((command) => !lines.includes(command))).toEqual([]);
     expect(Object.values(ranElsewhere).filter((file) => !existsSync(join(repositoryRoot, file)))).toEqual([]);
   });
-});
-
-test("the tutorial has the README's app, which the tests run", () => {
-  expect(/^```js\n(.*?)^```$/ms.exec(read('docs/getting-started.md'))?.[1]).toBe(readmeApp);
 });

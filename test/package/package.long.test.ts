@@ -54,9 +54,9 @@ const bytesIn = (path: string): number =>
     .filter((entry) => entry.isFile())
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 
-test('package: it is as small as the manual says, with as many packages', () => {
+test('package: it is as small as the design page says, with as many packages', () => {
   const claim = /below ([\d.]+) MB to download and ([\d.]+) MB\s+installed, the (\d+) packages/.exec(
-    readFileSync(join(root, 'docs/comparison.md'), 'utf8'),
+    readFileSync(join(root, 'contributing/design.md'), 'utf8'),
   );
   const [, downloaded, installed, count] = claim ?? [];
   expect(statSync(tarball).size / 1e6).toBeLessThan(Number(downloaded));

@@ -14,8 +14,8 @@ const commandsOf = (heading: string): readonly string[] =>
   commandBlocks.find((one) => one.page === 'docs/production.md' && one.heading === heading)?.commands ?? [];
 
 const [backUp, restore] = [commandsOf('Make a backup'), commandsOf('Restore a backup')];
-const page = readFileSync(join(repositoryRoot, 'docs/production.md'), 'utf8');
-const [, scriptFile = '', script = ''] = /Save this script as `(.*?)`.*?^```shell\n(.*?)^```$/ms.exec(page) ?? [];
+const scriptFile = '/usr/local/sbin/backup-shop';
+const script = readFileSync(join(repositoryRoot, 'docs/deploy/backup-shop'), 'utf8');
 /** Runs the command of the manual's cron line in the environment that Debian's cron gives it. */
 const asCron = `cd ~\nenv -i HOME=/root LOGNAME=root PATH=/usr/bin:/bin SHELL=/bin/sh /bin/sh -c "$(cut -d ' ' -f 7- /etc/cron.d/backup-shop)"`;
 const [old, fresh] = [new TestHost(), new TestHost()];
@@ -61,7 +61,6 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
 
   test('is made by hand, and renewed by cron without a word', async () => {
     expect(await before.put('/rows/1')).toBe('saved');
-    old.write(scriptFile, script);
     await old.run(backUp.join('\n'));
 
     const put = 'curl -fsS -X PUT http://127.0.0.1:8100/rows/$((++count))';

@@ -33,7 +33,7 @@ const serverSteps = [
 /** The backup and the restore of docs/production.md. */
 const backupSteps = [
   'apt-get install -y cron sqlite3',
-  'chmod +x /usr/local/sbin/backup-shop',
+  'install /srv/shop/node_modules/limpet/docs/deploy/backup-shop /usr/local/sbin/',
   'backup-shop',
   "echo '17 3 * * * root /usr/local/sbin/backup-shop' >/etc/cron.d/backup-shop",
   'useradd --system -d /var/lib/shop -s /usr/sbin/nologin shop',

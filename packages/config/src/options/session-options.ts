@@ -72,7 +72,7 @@ export const sessionLogOptions = {
     byDefault: null,
     takes: 'restart',
     means:
-      'Size limit of the session log, for all nodes together. Limpet refuses new sessions once the existing ones take 75 % of the limit.',
+      'Size limit of the session log, for all nodes together. Live sessions may fill only a part of it.',
     effect:
       "The session log never takes more than 90 % of the free space. In shared memory, the default is a quarter of the machine's or container's memory.",
   },

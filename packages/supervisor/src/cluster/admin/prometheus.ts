@@ -120,7 +120,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
   },
   limpet_session_log_total_live_bytes: {
     help: 'Records in all session logs that are still needed.',
-    advice: 'At 75 % of the limit, new sessions are refused.',
+    advice: 'The alert `LimpetSessionLogFills` compares it with the limit.',
     samples: ofCluster(({ sessionLog }) => sessionLog?.liveBytes ?? 0),
   },
   limpet_session_log_limit_bytes: {
