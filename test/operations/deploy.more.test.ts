@@ -41,7 +41,7 @@ test('a version that has failed each of its few requests is not confirmed, with 
     "require('node:http').createServer((_, res) => res.writeHead(500).end()).listen(process.env.PORT);",
   );
   for (const flags of [[], ['--keep-old', '1h']]) {
-    const words = ['deploy', app, '--name', 'bad', '--over', '20s', ...flags, '--run-dir', cluster.runDir];
+    const words = ['deploy', app, '--name', 'bad', '--over', '10s', ...flags, '--run-dir', cluster.runDir];
     const deploy = runLimpet(words, { timeoutMs: 240_000 });
     await waitUntil(async () => (await fetch(cluster.url)).status === 500);
     expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('its only request has failed') });

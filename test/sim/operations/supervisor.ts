@@ -132,6 +132,7 @@ export class OperationsSupervisor {
         return settings.isBusy && nowMs - (state.readyAt ?? nowMs) < 2_200 ? 'unheard' : 'serving';
       },
       fileOf: ({ folder = 'app' }) => `${folder}/app.js`,
+      hasSessions: () => world.hasSessions,
       requestsOf: (name) => ({ requests: serving(name).length, errors: 0 }),
       judge: { failureOf, doubtOf: failureOf },
     };

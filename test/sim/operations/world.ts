@@ -59,6 +59,8 @@ export class OperationsWorld {
   readonly log: Trace;
   readonly rng: Rng;
   readonly settings: ReturnType<typeof drawSettings>;
+  /** Limpet keeps sessions of the app, so that a deploy moves them in steps. */
+  readonly hasSessions: boolean;
   readonly counts: Record<string, number> = {};
   failure: string | null = null;
 
@@ -83,6 +85,7 @@ export class OperationsWorld {
   constructor(seed: number, keepsLog: boolean) {
     this.rng = new Rng(seed, 1_000);
     this.settings = drawSettings(this.rng);
+    this.hasSessions = new Rng(seed, 1_001).chance(0.7);
     this.log = new Trace(() => this.nowMs, keepsLog);
     const initial = initialDesiredState(this.settings.nodes, null);
     const main = { ...initial.versions[0], ...(!this.settings.isInPlace && { folder: '0' }) };

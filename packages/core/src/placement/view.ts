@@ -96,7 +96,7 @@ export interface PlacementRules {
   readonly weights: Weights;
   /** Oldest first. */
   readonly exceptions: readonly PlacementOverride[];
-  /** For a version slot whose version is gone: the version slot that serves its sessions instead of `main`. Absent unless a deploy keeps an old version. */
+  /** For a version slot whose version is gone: the version slot that serves its sessions instead of `main`. Absent unless there is a shift or a kept version. */
   readonly successors?: { readonly [versionSlot: number]: number };
 }
 

@@ -12,6 +12,7 @@ export interface JudgedStatus {
     readonly to: string;
     readonly moved: number;
     readonly isOneStep?: true;
+    readonly isWatched?: true;
   } | null;
   readonly lastRecall: { readonly version: string; readonly why: string; readonly warning?: string } | null;
   readonly nodes: readonly {
@@ -167,7 +168,7 @@ function findFailedVersion(status: JudgedStatus, name: string): string | null {
 /** Why the rollout waits for the operator, or null. Its target cannot serve, and the supervisor has no version to go back to. */
 function findStalledRollout(status: JudgedStatus): string | null {
   const { rollout, lastRecall, versions } = status;
-  if (rollout === null) return null;
+  if (rollout === null || rollout.isWatched) return null;
   if (lastRecall?.version === rollout.from) {
     const why = findFailedVersion(status, rollout.to);
     return why && `${rollout.from} has to be rolled back (${lastRecall.why}), but ${why}`;

@@ -199,12 +199,12 @@ export function previewUpstream(
 
 export function previewRecall(
   { pool, version }: PendingAction & { kind: 'recall' },
-  { versions }: Status,
+  { versions, rollout }: Status,
 ): ActionPreview {
   const name = pool === null ? version : `${pool}/${version}`;
   const effect =
     pool === null
-      ? `All users of ${version} move to ${versions[0]?.name} and keep their sessions. Then the nodes of ${version} are removed.`
+      ? `All users of ${version} move to ${rollout?.to === version ? rollout.from : versions[0]?.name} and keep their sessions. Then the nodes of ${version} are removed.`
       : `All upstreams of ${version} are drained at once, and their users move to the other upstreams.`;
   return {
     ...confirmationOf('recall', version),

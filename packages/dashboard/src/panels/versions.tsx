@@ -10,10 +10,13 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
   const { versions, rollout, lastRecall } = status;
   if (versions.length < 2 && lastRecall === null) return null;
   // A deploy that keeps the old version moves no users.
-  const isWatched = versions.some(({ name, keptUntilMs }) => name === rollout?.from && keptUntilMs !== null);
+  const isWatched =
+    rollout?.isWatched === true ||
+    versions.some(({ name, keptUntilMs }) => name === rollout?.from && keptUntilMs !== null);
   const rows = versions.map((version): FigureRow => {
     const { name, share, nodes, sessions, keptUntilMs } = version;
-    const mayRecall = share !== null && keptUntilMs === null && (rollout === null || rollout.to === name);
+    const mayRecall =
+      (share !== null || isWatched) && keptUntilMs === null && (rollout === null || rollout.to === name);
     // During a rollout, its progress decides where new users go.
     const isMoving = !isWatched && (rollout?.from === name || rollout?.to === name);
     return {
@@ -62,7 +65,7 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
 
 function roleOf({ name, share, keptUntilMs }: VersionStatus, rollout: Status['rollout']): string {
   if (keptUntilMs !== null) return `kept for open pages until ${formatTime(keptUntilMs)}`;
-  if (rollout?.from === name) return 'being removed';
+  if (rollout?.from === name) return rollout.isWatched ? `kept while ${rollout.to} is watched` : 'being removed';
   return share === null ? 'main' : 'new';
 }
 

@@ -17,7 +17,7 @@ export const deploy = clientCommand({
   usage: 'deploy [<file>] [--keep-old <time>] [--over <time>] [options]',
   summary: 'replaces the running version of the app with a new one, under load',
   about:
-    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. With one node, new requests wait while the old process ends and the new one starts, so that the new one finds all that the old one has saved. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
+    'Starts the new version beside the current one, moves the sessions that Limpet keeps to it in steps of 5 %, and then all other users at once. It watches the new version with all users before it stops the old nodes. With one node, new requests wait while the old process ends and the new one starts, so that the new one finds all that the old one has saved. The new nodes have other names, such as n5 to n8. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With --keep-old, open pages and streams stay on the old version, and each user moves at the next page load. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
   words: [0, 1],
   wordName: 'the file of the new version',
   flags: [
@@ -27,7 +27,7 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'How long the deploy lasts once the new nodes are ready. Both versions run during this time, and Limpet rolls the new one back if it fails. Default: 30s. With one node, both versions run at once only if you give this flag or --keep-old, so give neither if the app keeps data in memory or in files.',
+      'The time over which the sessions move, after which the new version is watched for up to ten seconds. If Limpet keeps no sessions, and with --keep-old, it is the time of watching. With 0s, all users change over at once, and nothing is watched. Default: 30s. With one node, both versions run at once only if you give this flag or --keep-old, so give neither if the app keeps data in memory or in files.',
     ),
     flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
     flag('--no-trial', 'With one node: ends the old process without trying the new code first.'),
@@ -39,7 +39,7 @@ export const deploy = clientCommand({
     ['limpet deploy dist/server.js', 'half a minute, with progress'],
     ['limpet deploy current/app.js --keep-old 15m', 'the release behind a link; open tabs keep working'],
     ['limpet deploy "npm start"', 'a command, as with limpet start, in quotes'],
-    ['limpet deploy new.js --over 10m --errors 1', 'moves users slowly, and rolls back above 1 % of failed requests'],
+    ['limpet deploy new.js --over 10m --errors 1', 'takes ten minutes, and rolls back above 1 % of failed requests'],
   ],
   async run(call) {
     const fresh = readVersion(call, call.words[0], errorsMaxDefault);
@@ -72,7 +72,7 @@ export const deploy = clientCommand({
         if (rollout.moved === 0)
           return `${made.name} starts: ${made.nodes.filter((node) => ring.includes(node)).length} of ${made.nodes.length} nodes`;
         if (rollout.moved < 100)
-          return `${rollout.moved} % of the users are moving to ${made.name}; clients without cookies move last`;
+          return `${rollout.moved} % of the sessions are moving to ${made.name}; users without a session move last`;
         return status.versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0)
           ? `${made.name} serves all users, and is watched for errors`
           : `stopping the nodes of ${rollout.from}`;
@@ -110,8 +110,8 @@ export const rollback = clientCommand({
   usage: 'rollback [--json]',
   summary: 'goes back to the version that a deploy has kept, or is just replacing',
   about:
-    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy with --keep-old keeps the previous version, and during a deploy with one node and without --over. To end any other deploy that is under way, run limpet canary recall with the name of the new version. At any other time, deploy the old file again.',
-  examples: [['limpet rollback', 'within the time of --keep-old']],
+    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy moves the users or watches the new version, and while a deploy with --keep-old keeps the previous version. At any other time, deploy the old file again.',
+  examples: [['limpet rollback', 'during a deploy, or within the time of --keep-old']],
   async run(call) {
     const ask = await connect(call);
     const name = await ask('rollback', null);

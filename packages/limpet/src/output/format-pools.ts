@@ -86,6 +86,12 @@ export const formatFigures = ({ requests, errors, latencyMs }: VersionFigures): 
   ...(latencyMs === null ? ['-', '-'] : [`${latencyMs.p50} ms`, `${latencyMs.p99} ms`]),
 ];
 
+function describeRollout({ from, to, moved, isWatched }: NonNullable<Status['rollout']>): string {
+  if (isWatched) return `${to} has all users of ${from}, and is watched for errors: limpet rollback takes them back`;
+  if (moved === 0) return `the users of ${from} will move to ${to}`;
+  return moved < 100 ? `${moved} % of the sessions of ${from} are moving to ${to}` : `${to} takes all users of ${from}`;
+}
+
 /** Lines about the app's versions and placement overrides. */
 export function formatVersions({
   versions,
@@ -105,9 +111,7 @@ export function formatVersions({
         ? `${name} has ended: its nodes are stopping`
         : `${name} is kept for open pages, and ends in ${formatAge(Number(keptUntilMs) - Date.now())}`,
     ),
-    ...(rollout === null || kept.some(({ name }) => name === rollout.from)
-      ? []
-      : [`${rollout.moved} % of the users of ${rollout.from} are moving to ${rollout.to}`]),
+    ...(rollout === null || kept.some(({ name }) => name === rollout.from) ? [] : [describeRollout(rollout)]),
     ...(exceptions === 0 ? [] : [`${count(exceptions, 'user')} pinned by limpet move, a link or a page load`]),
   ];
 }

@@ -101,8 +101,8 @@ export interface SwitchRollout extends RolloutCourse {
 /** For a single node: moves all users in one step, so that `from` and `to` never serve together. `part` is 0 before it, and 1 after it. */
 export interface ChangeoverRollout extends RolloutCourse {
   readonly kind: 'changeover';
-  /** Null: this is a rollback, and no other may follow. Any number only marks the kind in the file. */
-  readonly watchMs: number | null;
+  /** No other rollback may follow. */
+  readonly isRollback: boolean;
 }
 
 export const stopFirstStages = ['trial', 'stop', 'start', 'watch'] as const;

@@ -41,6 +41,11 @@ export function readFacts(cluster: ClusterContext): OperationFacts {
       return verdict === 'failing' ? ownReason(judge.reasonOf(worker) ?? '') : verdict;
     },
     fileOf: (version) => options.app && fileOf(options.app, version),
+    // Without a session log, the workers may hold none of the sessions that are in a store or in cookies.
+    hasSessions: () =>
+      workers.all.some(
+        ({ stats }) => stats.primary > 0 || (cluster.sessionLog === null && stats.appSessions?.keptIn === 'limpet'),
+      ),
     requestsOf: (version) => cluster.versionTotals.of(version),
     judge,
   };

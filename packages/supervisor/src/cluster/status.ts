@@ -13,7 +13,7 @@ import type { BalancerFigures, Headroom, HistoryPoint, Pair, Tight } from '../ba
 import { noStats } from '../base/control-server.ts';
 import { type Audience, type DeathReport, openReport } from '../base/events.ts';
 import { estimatePairs, findTightest, planHeadroom } from '../metrics/headroom.ts';
-import type { VersionFigures } from '../metrics/version-totals.ts';
+import { type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 import type { BalancerSlot } from '../processes/balancers.ts';
 import type { NodeSlot } from '../rules/operations/nodes.ts';
 import {
@@ -208,7 +208,7 @@ function describeVersions({ desired, versionTotals }: ClusterContext, all: reado
     nodes,
     sessions: sessionsOf(name),
     keptUntilMs: kept?.untilMs ?? null,
-    ...versionTotals.of(name),
+    ...versionFiguresOf(versionTotals.of(name)),
   }));
 }
 

@@ -63,8 +63,12 @@ export function applyServerSettings(cluster: ClusterContext, worker: string, ser
   }
 }
 
+interface VersionSources extends Pick<ClusterContext, 'desired' | 'sessionLog'> {
+  readonly options: Pick<ClusterContext['options'], 'app' | 'versionHeader' | 'versionCookie'>;
+}
+
 /** How balancers assign new users to versions. The version that a rollout leaves cannot be chosen. */
-function planVersions({ options, desired, sessionLog }: ClusterContext): VersionPlan {
+export function planVersions({ options, desired, sessionLog }: VersionSources): VersionPlan {
   const { versions, rollout } = desired.now;
   const kept = keptOf(versions).map(({ name, versionSlot }) => ({ name, versionSlot }));
   // Page loads leave a kept version for the main one, also while that is being replaced.

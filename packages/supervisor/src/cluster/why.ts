@@ -140,7 +140,7 @@ function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions'
   if (exception !== undefined) {
     return { kind: 'put', place: exception.node ?? nameOf(exception.arm), since: exception.since };
   }
-  const versionSlot = versionSlotOf(id);
+  const versionSlot = homing?.successors?.[versionSlotOf(id)] ?? versionSlotOf(id);
   const shift = homing?.shift ?? null;
   if (shift?.from === versionSlot && shiftBucketOf(id) < shift.below) {
     return { kind: 'rollout', from: nameOf(versionSlot), to: nameOf(shift.to) };

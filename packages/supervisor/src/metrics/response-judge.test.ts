@@ -41,8 +41,8 @@ test('waits for the first responses only if the cluster has requests, and not fo
 
 test('finds a worker failing until it responds well once, and warns once', () => {
   const { respond, warnings } = restart(0);
-  const verdicts = [10, 10, 3, 0, 10].map((errors, second) => respond(errors, 3_000 + 1_000 * second));
-  expect(verdicts).toEqual(['failing', 'failing', 'failing', 'serving', 'serving']);
+  const verdicts = [10, 10, 10, 3, 0, 10].map((errors, second) => respond(errors, 3_000 + 1_000 * second));
+  expect(verdicts).toEqual(['failing', 'failing', 'failing', 'failing', 'serving', 'serving']);
   expect(warnings).toEqual(['n1 is new, and it responds with status 5xx']);
 });
 
@@ -69,16 +69,27 @@ test('forgets failures that no further response confirms', () => {
 
 describe('a version', () => {
   /** Its worker is ready at time 0. Each report adds so many requests and errors at its time. */
-  function judgeAfter(...reports: readonly (readonly [atMs: number, requests: number, errors: number])[]) {
-    let total = { requests: 0, errors: 0 };
-    const figures = { responsesOf: () => total, requestsOf: () => total };
+  function judgeAfter(
+    ...reports: readonly (readonly [atMs: number, requests: number, errors: number, clientErrors?: number])[]
+  ) {
+    let total = { requests: 0, errors: 0, clientErrors: 0 };
+    let replaced = noTraffic;
+    const figures = { responsesOf: () => total, requestsOf: (name: string) => (name === 'v1' ? total : replaced) };
     const judge = new ResponseJudge(figures, { readyPath: null, readyTimeoutMs: 60_000, watch: false }, () => {});
-    for (const [atMs, requests, errors] of reports) {
-      total = { requests: total.requests + requests, errors: total.errors + errors };
+    for (const [atMs, requests, errors, clientErrors = 0] of reports) {
+      total = {
+        requests: total.requests + requests,
+        errors: total.errors + errors,
+        clientErrors: total.clientErrors + clientErrors,
+      };
       judge.sample([old], atMs);
     }
     return {
-      failure: (errorsMax: number | null = 5) => judge.failureOf({ name: 'v1', errorsMax }),
+      failure: (errorsMax: number | null = 5) => judge.failureOf({ name: 'v1', errorsMax }, null),
+      failureOfDeploy(formerPercent = 0) {
+        replaced = { ...noTraffic, requests: 100, errors: formerPercent };
+        return judge.failureOf({ name: 'v1', errorsMax: 5 }, 'v0');
+      },
       doubt: (errorsMax = 5) => judge.doubtOf({ name: 'v1', errorsMax }),
     };
   }
@@ -109,6 +120,26 @@ describe('a version', () => {
     [3, 3, 100, null],
   ])('with %d requests and %d errors, of which %d %% may fail, raises this doubt: %s', (all, errors, most, doubt) => {
     expect(judgeAfter([5_000, all, errors]).doubt(most)).toBe(doubt);
+  });
+
+  test('has its first moment when the last of its nodes is ready', () => {
+    const failed = { ...noTraffic, requests: 30, errors: 20 };
+    const options = { readyPath: null, readyTimeoutMs: 60_000, watch: false };
+    const judge = new ResponseJudge({ responsesOf: () => failed, requestsOf: () => failed }, options, () => {});
+    judge.sample([old, { ...old, slot: { ...old.slot, id: 'n9' }, readyAt: 8_000 }], 9_000);
+    expect(judge.failureOf({ name: 'v1', errorsMax: 5 }, null)).toBeNull();
+  });
+
+  test('gets no credit for a 404', () => {
+    expect(judgeAfter([5_000, 3, 2, 1]).doubt()).toBe('all its 2 requests have failed, apart from 1 with status 4xx');
+    expect(judgeAfter([5_000, 3, 0, 3]).doubt()).toBeNull();
+  });
+
+  test('fails the deploy of a quiet site with its fifth error, unless the old version has failed about as often', () => {
+    expect(judgeAfter([1_000, 3, 3], [5_000, 8, 4]).failureOfDeploy()).toBeNull();
+    const { failureOfDeploy } = judgeAfter([5_000, 8, 4], [60_000, 2, 1]);
+    expect([failureOfDeploy(), failureOfDeploy(25)]).toEqual(['5 of its last 10 requests failed, more than 5 %', null]);
+    expect(judgeAfter([5_000, 100, 5]).failureOfDeploy()).toBeNull();
   });
 
   test('names --ready-path if its only failures were those of its first moment', () => {

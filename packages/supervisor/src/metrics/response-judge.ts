@@ -3,12 +3,14 @@ import type { NodeTraffic, TrafficTotals } from './traffic.ts';
 
 /** Balancers report every second, so a new worker's first responses are known after this time. */
 export const firstReportMs = 2_200;
-/** Many apps listen before they have their database. What is reported this soon after a worker was ready belongs to that moment. */
-export const firstMomentMs = 3_000;
+/** Many apps listen before they have their database. That moment is a worker's first three seconds, and their report comes a second later. */
+export const firstMomentMs = 4_000;
 /** Responses that are older say nothing about the present. */
 export const evidenceMs = 10_000;
 /** A version's share of errors is judged only with at least so many requests. */
 const requestsMin = 20;
+/** A quiet site never has that many at a time. Its deploy is judged by all its requests, once so many have failed. */
+const quietErrorsMin = 5;
 /** A new worker is failing if its share of errors exceeds twice that of the older ones by this much. */
 const excessShare = 0.05;
 
@@ -20,7 +22,7 @@ type JudgeOptions = Pick<Config, 'readyPath' | 'readyTimeoutMs' | 'watch'>;
 
 interface JudgedFigures extends Pick<TrafficTotals, 'responsesOf'> {
   /** All requests of a version, with those to which Limpet has responded in its place, as after a crash or a deadline. */
-  requestsOf(version: string): ResponseCounts;
+  requestsOf(version: string): ResponseCounts & Pick<NodeTraffic, 'clientErrors'>;
 }
 
 interface JudgedWorker {
@@ -50,8 +52,10 @@ interface WorkerRecord {
 
 interface VersionRecord {
   counted: ResponseCounts;
-  /** When its first worker was ready. */
-  readonly readyAt: number;
+  /** When each of its nodes was first ready. Its first moment follows the last of them, because the users come then. */
+  readonly readyAts: Map<string, number>;
+  /** All responses but those of its first moment. */
+  later: ResponseCounts;
   samples: readonly ResponseSample[];
 }
 
@@ -89,8 +93,8 @@ export class ResponseJudge {
     const fresh = workers.flatMap((worker) => {
       const { slot, incarnation, readyAt } = worker;
       if (readyAt === null) return [];
-      const { name } = slot.version;
-      if (!this.#versions.has(name)) this.#versions.set(name, { counted: noResponses, readyAt, samples: [] });
+      const { readyAts } = this.#recordOf(slot.version.name);
+      if (!readyAts.has(slot.id)) readyAts.set(slot.id, readyAt);
       const counted = this.#figures.responsesOf(slot.id, incarnation);
       const record = this.#workers.get(worker) ?? { counted, failedAtMs: null, hasServed: false, expectsRequests };
       this.#workers.set(worker, record);
@@ -99,9 +103,21 @@ export class ResponseJudge {
     this.#samples = keepRecent([...this.#samples, ...fresh.map(({ sample }) => sample)], nowMs);
     for (const { worker, record, sample } of fresh) if (!record.hasServed) this.#judgeWorker(worker, record, sample);
     for (const [name, record] of this.#versions) {
-      const added = takeSample(record, this.#figures.requestsOf(name), record.readyAt, nowMs);
+      const added = takeSample(record, this.#figures.requestsOf(name), Math.max(...record.readyAts.values()), nowMs);
+      record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(sample))]);
       record.samples = keepRecent([...record.samples, ...added], nowMs);
     }
+  }
+
+  #recordOf(version: string): VersionRecord {
+    const record = this.#versions.get(version) ?? {
+      counted: noResponses,
+      readyAts: new Map(),
+      later: noResponses,
+      samples: [],
+    };
+    this.#versions.set(version, record);
+    return record;
   }
 
   #judgeWorker(worker: JudgedWorker, record: WorkerRecord, sample: ResponseSample): void {
@@ -144,21 +160,39 @@ export class ResponseJudge {
     return `${failing}. Its 503 suggests that the app listens before it can serve. ${readyPathRemedy}`;
   }
 
-  /** Why the version's share of errors is too high, or null. Its first moment counts only if it has failed every request since. */
-  failureOf({ name, errorsMax }: JudgedVersion): string | null {
+  /** Why the version's share of errors is too high, or null. `replaced`: the version that its deploy replaces; null for a canary. */
+  failureOf({ name, errorsMax }: JudgedVersion, replaced: string | null): string | null {
+    if (errorsMax === null) return null;
+    return this.#judgeRecent(name, errorsMax) ?? (replaced === null ? null : this.#judgeAll(name, errorsMax, replaced));
+  }
+
+  /** The version's first moment counts only if it has failed every request since. */
+  #judgeRecent(name: string, errorsMax: number): string | null {
     const samples = this.#versions.get(name)?.samples ?? [];
     const later = sumOf(samples.filter((sample) => !isOfFirstMoment(sample)));
     const failsAll = later.requests > 0 && later.errors === later.requests;
     const { requests, errors } = failsAll ? sumOf(samples) : later;
-    if (errorsMax === null || requests < requestsMin || (100 * errors) / requests <= errorsMax) return null;
+    if (requests < requestsMin || failedPercentOf({ requests, errors }) <= errorsMax) return null;
     return `${errors} of its last ${requests} requests failed, more than ${errorsMax} %`;
   }
 
-  /** Says so if the version has failed every request so far, however few. Null otherwise, or if any share of errors is allowed. */
+  /** On a quiet site, one route that has always failed can be a large share. So the old version's share is allowed twice over. */
+  #judgeAll(name: string, errorsMax: number, replaced: string): string | null {
+    const later = this.#versions.get(name)?.later ?? noResponses;
+    const limit = Math.max(errorsMax, 2 * failedPercentOf(this.#figures.requestsOf(replaced)));
+    if (later.errors < quietErrorsMin || failedPercentOf(later) <= limit) return null;
+    return `${later.errors} of its last ${later.requests} requests failed, more than ${errorsMax} %`;
+  }
+
+  /**
+   * Says so if the version has failed every request so far, however few. Null otherwise, or if any share of errors is allowed. A status of
+   * 4xx is no success: a dead app also lacks a favicon.
+   */
   doubtOf({ name, errorsMax }: JudgedVersion): string | null {
-    const { requests, errors } = this.#figures.requestsOf(name);
-    if (errorsMax === null || errorsMax >= 100 || requests === 0 || errors < requests) return null;
-    const doubt = requests === 1 ? 'its only request has failed' : `all its ${requests} requests have failed`;
+    const { requests, clientErrors, errors } = this.#figures.requestsOf(name);
+    if (errorsMax === null || errorsMax >= 100 || errors === 0 || errors + clientErrors < requests) return null;
+    const failed = errors === 1 ? 'its only request has failed' : `all its ${errors} requests have failed`;
+    const doubt = clientErrors === 0 ? failed : `${failed}, apart from ${clientErrors} with status 4xx`;
     const latest = this.#versions.get(name)?.samples.at(-1);
     if (this.#options.readyPath !== null || (latest !== undefined && !isOfFirstMoment(latest))) return doubt;
     return `${doubt}. If the app listens before it can serve, start Limpet with --ready-path <path>`;
@@ -181,6 +215,8 @@ function takeSample(
   record.counted = counted;
   return requests > 0 ? [{ requests, errors, atMs, readyAt }] : [];
 }
+
+const failedPercentOf = ({ requests, errors }: ResponseCounts): number => (100 * errors) / Math.max(1, requests);
 
 const isOfFirstMoment = ({ atMs, readyAt }: ResponseSample): boolean => atMs - readyAt < firstMomentMs;
 

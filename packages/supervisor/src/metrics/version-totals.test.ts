@@ -2,7 +2,7 @@ import type { NodeCounters } from '@limpet/core';
 import { expect, test } from 'vitest';
 import type { NodeSlot } from '../rules/operations/nodes.ts';
 import { noTraffic } from './traffic.ts';
-import { VersionTotals } from './version-totals.ts';
+import { VersionTotals, versionFiguresOf } from './version-totals.ts';
 
 /** `n1` runs v1, and `n2` the version that the test gives. */
 function totalsOf() {
@@ -25,8 +25,8 @@ test('counts requests for the version that the node ran when they came', () => {
   counted.n2 = { requests: 30, errors: 1 };
   look('v3');
   expect(totals.of('v2')).toMatchObject({ requests: 10, errors: 1 });
-  expect(totals.of('v3')).toMatchObject({ requests: 20, errors: 0, latencyMs: { p50: 0.25 } });
-  expect(totals.of('v1')).toEqual({ requests: 0, errors: 0, latencyMs: null });
+  expect(versionFiguresOf(totals.of('v3'))).toMatchObject({ requests: 20, errors: 0, latencyMs: { p50: 0.25 } });
+  expect(versionFiguresOf(totals.of('v1'))).toEqual({ requests: 0, errors: 0, latencyMs: null });
 });
 
 test.each([

@@ -1,7 +1,7 @@
 import type { NodeCounters } from '@limpet/core';
 import { type NodeTraffic, quantile, type TrafficFigures, trafficOf, withAllCounters } from './traffic.ts';
 
-type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
+type VersionCounters = Pick<NodeTraffic, 'requests' | 'clientErrors' | 'errors' | 'buckets'>;
 
 /** Requests of one version since it was started, or since this supervisor was. */
 export interface VersionFigures {
@@ -17,57 +17,71 @@ interface SampledNode {
   readonly restarts: { readonly everReady: boolean };
 }
 
-const nothing: VersionCounters = { requests: 0, errors: 0, buckets: [] };
+/** What is known of one node name. */
+interface NodeAccount {
+  /** The version that gets its next requests. Null: none does. */
+  version: string | null;
+  /** Its requests that have been given to a version, or skipped. */
+  counted: VersionCounters;
+}
 
-/** Counts requests by version: nodes count their own, and one name may have run several versions. */
+export const noRequests: VersionCounters = { requests: 0, clientErrors: 0, errors: 0, buckets: [] };
+
+/** Counts requests by version. Balancers count them by node name, and a name passes from one version to another. */
 export class VersionTotals {
   readonly #figures: TrafficFigures;
-  readonly #before = new Map<string, VersionCounters>();
-  /** For each node name, the version that has served under it last. */
-  readonly #owners = new Map<string, string>();
-  /** The inherited balancers that have not reported yet, with their incarnations. */
-  readonly #inherited = new Map<string, number>();
+  readonly #nodes = new Map<string, NodeAccount>();
   readonly #totals = new Map<string, VersionCounters>();
+  /** The balancers of an earlier supervisor that have not reported yet, such as `b1.2`. */
+  readonly #unheardBalancers = new Set<string>();
 
   constructor(figures: TrafficFigures) {
     this.#figures = figures;
   }
 
+  /** Adds each node's requests since the last call to its version. */
+  sample(slots: readonly SampledNode[]): void {
+    for (const { id, version, restarts } of slots) {
+      const account = this.#accountOf(id);
+      // A balancer may report a node's last requests after the node has ended. So the name passes on only when the next node can serve.
+      if (restarts.everReady) account.version = version.name;
+    }
+    for (const [node, account] of this.#nodes) {
+      const all = this.#figures.nodeTraffic(node);
+      const { version, counted } = account;
+      if (version !== null) this.#totals.set(version, addVersionCounters(this.of(version), minus(all, counted)));
+      account.counted = all;
+    }
+  }
+
+  of(version: string): VersionCounters {
+    return this.#totals.get(version) ?? noRequests;
+  }
+
+  forget(version: string): void {
+    this.#totals.delete(version);
+    for (const account of this.#nodes.values()) if (account.version === version) account.version = null;
+  }
+
   /** Call for a balancer of an earlier supervisor. */
-  inheritBalancer(name: string, incarnation: number): void {
-    this.#inherited.set(name, incarnation);
+  inheritBalancer(balancer: string, incarnation: number): void {
+    this.#unheardBalancers.add(`${balancer}.${incarnation}`);
   }
 
   /** Call for each report of a balancer. The first report of an inherited one counts for no version, because it covers earlier ones too. */
   skipInherited(balancer: string, incarnation: number, report: readonly NodeCounters[]): void {
-    if (this.#inherited.get(balancer) !== incarnation) return;
-    this.#inherited.delete(balancer);
-    for (const counters of report.map(withAllCounters)) {
-      const { node } = counters;
-      if (node !== null)
-        this.#before.set(node, addVersionCounters(this.#before.get(node) ?? nothing, trafficOf(counters)));
+    if (!this.#unheardBalancers.delete(`${balancer}.${incarnation}`)) return;
+    for (const counters of report) {
+      if (counters.node === null) continue;
+      const account = this.#accountOf(counters.node);
+      account.counted = addVersionCounters(account.counted, trafficOf(withAllCounters(counters)));
     }
   }
 
-  sample(slots: readonly SampledNode[]): void {
-    // A balancer may report a node's last requests after the node has ended. So its name changes owner only when the next node can serve.
-    for (const { id, version, restarts } of slots) if (restarts.everReady) this.#owners.set(id, version.name);
-    for (const id of new Set([...this.#owners.keys(), ...slots.map(({ id }) => id)])) {
-      const now = this.#figures.nodeTraffic(id);
-      const grown = minus(now, this.#before.get(id) ?? nothing);
-      this.#before.set(id, now);
-      const owner = this.#owners.get(id);
-      if (owner !== undefined) this.#totals.set(owner, addVersionCounters(this.#totals.get(owner) ?? nothing, grown));
-    }
-  }
-
-  of(name: string): VersionFigures {
-    return versionFiguresOf(this.#totals.get(name) ?? nothing);
-  }
-
-  forget(name: string): void {
-    this.#totals.delete(name);
-    for (const [node, owner] of this.#owners) if (owner === name) this.#owners.delete(node);
+  #accountOf(node: string): NodeAccount {
+    const account = this.#nodes.get(node) ?? { version: null, counted: noRequests };
+    this.#nodes.set(node, account);
+    return account;
   }
 }
 
@@ -88,6 +102,7 @@ function combine(
   const length = Math.max(one.buckets.length, other.buckets.length);
   return {
     requests: what(one.requests, other.requests),
+    clientErrors: what(one.clientErrors, other.clientErrors),
     errors: what(one.errors, other.errors),
     buckets: Array.from({ length }, (_, at) => what(one.buckets[at] ?? 0, other.buckets[at] ?? 0)),
   };

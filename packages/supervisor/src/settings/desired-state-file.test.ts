@@ -72,18 +72,25 @@ test('ignores a damaged file and impossible values', () => {
 });
 
 test.each([
-  [{ stage: 'stop', isRollback: true }, 'stop-first'],
+  [
+    { stage: 'stop', isRollback: true },
+    { kind: 'stop-first', stage: 'stop', isRollback: true },
+  ],
   // As earlier releases have stored the deploy of a single node, and its rollback.
-  [{ watchMs: 10_000 }, 'changeover'],
-  [{ watchMs: null }, 'changeover'],
-])('reads a rollout with %j as a %s', (marks, kind) => {
+  [{ watchMs: 10_000 }, { kind: 'changeover', isRollback: false }],
+  [{ watchMs: null }, { kind: 'changeover', isRollback: true }],
+])('reads a rollout with %j as %j, and writes it so that it reads the same', (marks, read) => {
   const initial = initialDesiredState(1, null);
-  const rollout = { from: 'v1', to: 'v2', overMs: 0, sinceMs: null, part: 0, ...marks };
+  const course = { from: 'v1', to: 'v2', overMs: 0, sinceMs: null, part: 0 };
+  const rollout = { ...course, ...marks };
   writeFileSync(
     path(),
     JSON.stringify({ ...initial, versions: [...initial.versions, v2].map(toStoredVersion), rollout }),
   );
-  expect(readDesiredState(path())?.rollout).toEqual({ kind, ...rollout });
+  const desired = readDesiredState(path()) ?? expect.unreachable();
+  expect(desired.rollout).toEqual({ ...course, ...read });
+  writeDesiredState(path(), desired, expect.unreachable);
+  expect(readDesiredState(path())).toEqual(desired);
 });
 
 test('warns if the file cannot be written', () => {

@@ -3,7 +3,6 @@ import { isVersionName, type NodeId, parseNodeId, type Weights } from '@limpet/c
 import {
   type AppProgram,
   type AppVersion,
-  type ChangeoverRollout,
   type DesiredState,
   type RestartRequest,
   type Rollout,
@@ -28,11 +27,18 @@ export const toStoredVersion = <More>({ name, versionSlot, kept, ...rest }: AppV
   ...(kept && { kept: { untilMs: kept.untilMs, arms: kept.versionSlots } }),
 });
 
+/** In the file, a changeover has `watchMs`, which is null for a rollback. */
+function toStoredRollout(rollout: Rollout): object {
+  if (rollout.kind !== 'changeover') return { ...rollout, kind: undefined };
+  const { kind: _, isRollback, ...course } = rollout;
+  return { ...course, watchMs: isRollback ? null : 0 };
+}
+
 export function writeDesiredState(path: string, desired: DesiredState, warn: (why: string) => void): void {
   const { versions, rollout, lastVersionSlot, ...rest } = desired;
   const stored = {
     versions: versions.map(toStoredVersion),
-    rollout: rollout && { ...rollout, kind: undefined },
+    rollout: rollout && toStoredRollout(rollout),
     lastArm: lastVersionSlot,
     ...rest,
   };
@@ -100,14 +106,15 @@ function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | n
     stage: named,
     isRollback,
   } = Object(value) as {
-    readonly [key in keyof SwitchRollout | keyof ChangeoverRollout | keyof StopFirstRollout]?: unknown;
+    readonly [key in keyof SwitchRollout | 'watchMs' | keyof StopFirstRollout]?: unknown;
   };
   const isVersion = (name: unknown): name is string => versions.some((version) => version.name === name);
   if (!isVersion(from) || !isVersion(to) || typeof overMs !== 'number' || typeof part !== 'number') return null;
   const course = { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
   const stage = stopFirstStages.find((one) => one === named);
   if (stage !== undefined) return { kind: 'stop-first', ...course, stage, isRollback: isRollback === true };
-  if (typeof watchMs === 'number' || watchMs === null) return { kind: 'changeover', ...course, watchMs };
+  if (typeof watchMs === 'number' || watchMs === null)
+    return { kind: 'changeover', ...course, isRollback: watchMs === null };
   return typeof keepMs === 'number' ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course };
 }
 

@@ -1,7 +1,7 @@
 import type { PoolPlan } from '@limpet/config';
 import { formatUpstream, mainVersion, noVersionRules, type UpstreamMode, type UpstreamState } from '@limpet/core';
 import type { TrafficFigures } from '../metrics/traffic.ts';
-import { addVersionCounters, type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
+import { addVersionCounters, noRequests, type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 import type { DrainProgress, Drains } from './drains.ts';
 import type { PoolWatch } from './pool-watch.ts';
 import type { Outcomes, UpstreamFailure, UpstreamStatusClasses, UpstreamTotals } from './upstream-totals.ts';
@@ -120,5 +120,3 @@ export function describeVersions(
     };
   });
 }
-
-const noRequests = { requests: 0, errors: 0, buckets: [] };

@@ -6,11 +6,11 @@ import { releaseVersionSlot } from './kept-versions.ts';
 import { publishPlacement } from './members.ts';
 import { assertApp } from './restarts.ts';
 import { nextVersionSlot, watchMs } from './rollout.ts';
-import { advanceChangeover, changeOver, recallChangeover } from './rollout-changeover.ts';
+import { advanceChangeover, changeOver } from './rollout-changeover.ts';
 import { advanceMove, rollBack } from './rollout-move.ts';
 import { assertNoRollout, beginRollout, changeShare, findFailure, nextNodes, reportVersion } from './rollout-steps.ts';
-import { advanceStopFirst, mayShareFiles, recallStopFirst } from './rollout-stop-first.ts';
-import { advanceKept, advanceSwitch, endKept, switchBack } from './rollout-switch.ts';
+import { advanceStopFirst, mayShareFiles } from './rollout-stop-first.ts';
+import { advanceKept, advanceSwitch, endKept, recallDeploy, switchBack } from './rollout-switch.ts';
 import { clusterNodesMax, setNodes } from './scaling.ts';
 import { type OperationStep, warn } from './state.ts';
 
@@ -44,7 +44,7 @@ export function deploy(step: OperationStep, fresh: NewVersion, times: DeployTime
     return version;
   }
   const isChangeover = isSingle && keepMs === 0 && course.overMs === 0;
-  if (isChangeover) addVersion(step, version, { kind: 'changeover', ...course, watchMs: 0 });
+  if (isChangeover) addVersion(step, version, { kind: 'changeover', ...course, isRollback: false });
   else addVersion(step, version, keepMs > 0 ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course });
   reportVersion(step, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${main.name}`);
   if (!isSingle) return version;
@@ -155,7 +155,7 @@ export function onStoodBy(step: OperationStep): void {
 
 /** Sends all users of a version back to the main one; then its nodes end. */
 export function recallVersion(step: OperationStep, name: string): void {
-  if ((recallStopFirst(step, name) ?? recallChangeover(step, name)) !== null) return;
+  if (recallDeploy(step, name) !== null) return;
   const version = sideVersion(step, name);
   if (version.kept === undefined) rollBack(step, version, ownReason('as requested'));
   else if (version.nodes.length > 0) endKept(step, version, 'it is recalled');

@@ -42,10 +42,12 @@ export interface OperationFacts {
   firstResponsesOf(worker: WorkerState): 'serving' | 'unheard' | Reason;
   /** Null if the cluster runs no app. */
   fileOf(version: AppVersion): string | null;
+  /** Whether Limpet keeps any sessions of the app. */
+  hasSessions(): boolean;
   requestsOf(version: string): { readonly requests: number; readonly errors: number };
   readonly judge: {
-    /** Why the version's share of errors is too high, or null. */
-    failureOf(version: AppVersion): string | null;
+    /** Why the version's share of errors is too high, or null. `replaced`: the version that its deploy replaces. */
+    failureOf(version: AppVersion, replaced: string | null): string | null;
     /** Says so if the version has failed every request, however few. */
     doubtOf(version: AppVersion): string | null;
   };

@@ -53,7 +53,7 @@ describe('kept versions', () => {
     const nodes = states.map((state, at) => ({ id: nodeIdAt(at + 1), state }));
     return decideKept(
       { ...first, nodes: ids.slice(0, wanted) },
-      { nowMs: 0, nodes, pins: 0, isSettled: true, isOldest: true, ...more },
+      { nowMs: 0, nodes, pins: 0, isSettled: true, isOldest: true, mayReturn: false, ...more },
     );
   };
 

@@ -15,6 +15,10 @@ const pageLoadPinsMax = 0.9 * overridesMax;
 export const keptOf = (versions: Versions): readonly AppVersion[] =>
   versions.filter(({ kept, nodes }) => kept !== undefined && nodes.length > 0);
 
+/** The version slots that no present version has. Sessions of earlier versions may still have them in their ids. */
+export const unusedVersionSlots = (versions: Versions): readonly number[] =>
+  [...Array(versionsMax).keys()].filter((one) => !versions.some(({ versionSlot }) => versionSlot === one));
+
 /** For `PlacementRules.successors`. */
 export function successorsOf(versions: Versions): Readonly<Record<number, number>> {
   const successors: Record<number, number> = {};
@@ -29,13 +33,8 @@ export function successorsOf(versions: Versions): Readonly<Record<number, number
 /** `to` becomes the main version. The present one keeps its users, among them those of all versions before it. */
 export function keepMain(versions: Versions, to: AppVersion, untilMs: number): Versions {
   const [main, ...others] = versions;
-  const taken = new Set([
-    ...versions.map((version) => version.versionSlot),
-    ...keptOf(versions).flatMap(({ kept }) => kept?.versionSlots ?? []),
-  ]);
-  const versionSlots = Array.from({ length: versionsMax }, (_, versionSlot) => versionSlot).filter(
-    (versionSlot) => !taken.has(versionSlot),
-  );
+  const taken = keptOf(versions).flatMap(({ kept }) => kept?.versionSlots ?? []);
+  const versionSlots = unusedVersionSlots(versions).filter((versionSlot) => !taken.includes(versionSlot));
   return [
     { ...to, share: 0 },
     { ...main, kept: { untilMs, versionSlots } },
@@ -85,6 +84,8 @@ export interface KeptFacts {
   /** The view is settled, and has the desired placement rules. */
   readonly isSettled: boolean;
   readonly isOldest: boolean;
+  /** Its successor is still watched, and may be rolled back. */
+  readonly mayReturn: boolean;
 }
 
 export type KeptStep =
@@ -98,9 +99,10 @@ export type KeptStep =
 export function decideKept({ nodes: wanted, kept }: AppVersion, facts: KeptFacts): KeptStep {
   const { nodes, isSettled } = facts;
   if (wanted.length === 0) return { kind: nodes.length === 0 && isSettled ? 'remove' : 'wait' };
-  if (facts.nowMs >= (kept?.untilMs ?? 0)) return { kind: 'end', why: 'its time is up' };
+  if (!facts.mayReturn && facts.nowMs >= (kept?.untilMs ?? 0)) return { kind: 'end', why: 'its time is up' };
   if (nodes.every(({ state }) => state === 'given-up')) return { kind: 'end', why: 'its nodes do not start' };
   if (facts.isOldest && facts.pins >= pageLoadPinsMax) return { kind: 'end', why: `${facts.pins} users have left it` };
+  if (facts.mayReturn) return { kind: 'wait' };
   // One at a time: a stream may begin at a node that waits for its drain.
   if (!isSettled || nodes.length > wanted.length) return { kind: 'wait' };
   const serving = nodes.filter(({ state }) => state === 'busy' || state === 'idle');

@@ -24,6 +24,7 @@ const facts: OperationFacts = {
   isIdle: () => false,
   firstResponsesOf: () => 'serving',
   fileOf: ({ name }) => `${name}/app.js`,
+  hasSessions: () => true,
   requestsOf: () => ({ requests: 0, errors: 0 }),
   judge: { failureOf: () => null, doubtOf: () => null },
 };
@@ -156,11 +157,42 @@ test("keeps a kept version beyond its time while the main version's nodes are dr
   expect([desired.main.name, state.ring]).toEqual(['v2', [nodeIdAt(1)]]);
 });
 
-test('names the command that takes back a deploy of several nodes', () => {
-  const { step } = start(2);
-  step({ kind: 'deploy', version, times: { overMs: 1_000, isOverDefault: false, keepMs: 0 } });
-  const error = { message: expect.stringContaining('limpet canary recall v2') };
-  expect(step({ kind: 'rollback' })).toMatchObject([{ kind: 'refused', error }]);
+describe.each([
+  ['a deploy of several nodes', 0],
+  ['a deploy with --keep-old', 500],
+])('%s', (_, keepMs) => {
+  /** Its new nodes are starting. `watch` makes them ready, and lets all of `--over` but a millisecond pass. */
+  function deploy() {
+    const cluster = start(2);
+    const times = { overMs: 1_000, isOverDefault: false, keepMs };
+    cluster.step({ kind: 'deploy', version: { ...version, nodes: 2 }, times });
+    function watch(): void {
+      for (const node of ['n3', 'n4']) cluster.ready(node);
+      cluster.settle();
+      cluster.machine.step({ kind: 'tick' }, 0, { ...facts, epochMs: 999 });
+      cluster.settle();
+      expect(cluster.state.desired.now.versions.map(({ nodes }) => nodes.join())).toEqual(['n3,n4', 'n1,n2']);
+    }
+    const outcome = () => [cluster.state.desired.main.name, cluster.status().lastRecall?.why];
+    return { ...cluster, watch, outcome };
+  }
+
+  test.each(['rollback', 'recall'] as const)('is taken back by %s, before and during the watch', (kind) => {
+    for (const isWatched of [false, true]) {
+      const { step, watch, outcome } = deploy();
+      if (isWatched) watch();
+      step({ kind, version: 'v2' });
+      expect(outcome()).toEqual(['v1', 'as requested']);
+    }
+  });
+
+  test('is rolled back if its nodes crash during the watch', () => {
+    const { state, step, watch, outcome } = deploy();
+    watch();
+    state.crashes = 3;
+    step({ kind: 'tick' });
+    expect(outcome()).toEqual(['v1', 'its nodes have crashed 3 times']);
+  });
 });
 
 const inSteps = { overMs: 1_000, isOverDefault: false, keepMs: 0 };

@@ -1,7 +1,7 @@
 import type { StopFirstRollout } from '../../base/desired-state.ts';
 import type { Audience } from '../../base/events.ts';
 import { failsToStart, type NodeSlot } from './nodes.ts';
-import { isOneStep } from './rollout.ts';
+import { isOneStep, isWatching } from './rollout.ts';
 import type { OperationState } from './state.ts';
 
 /** The part of the status that says how far operations have come. */
@@ -34,7 +34,9 @@ interface RolloutStatus {
   readonly moved: number;
   /** Present if a single node is replaced, so that all users move at once. */
   readonly isOneStep?: true;
-  /** Present if that node's worker ends before the next one starts. */
+  /** Present while all users have moved, and the old nodes wait in case the deploy is taken back. */
+  readonly isWatched?: true;
+  /** Present if the single node's worker ends before the next one starts. */
   readonly stage?: StopFirstRollout['stage'];
 }
 
@@ -60,6 +62,7 @@ export function describeOperations(state: OperationState, audience: Audience): O
       to: rollout.to,
       moved: Math.round(100 * rollout.part),
       ...(isOneStep(rollout) && { isOneStep: true }),
+      ...(isWatching(state.desired.now) && { isWatched: true }),
       ...(rollout.kind === 'stop-first' && { stage: rollout.stage }),
     },
     lastRecall: lastRecall && {

@@ -21,14 +21,16 @@ import type { OperationStep } from './state.ts';
 
 // A rollout of the kind `changeover` (`--over 0s` with one node) starts the new worker beside the old one, and swaps them in one view.
 
+const hasSwapped = ({ part }: ChangeoverRollout): boolean => part === 1;
+
 export function advanceChangeover(step: OperationStep, rollout: ChangeoverRollout): void {
   const { state, desired } = step;
   const from = desired.versionNamed(rollout.from);
   const to = desired.versionNamed(rollout.to);
-  if (rollout.watchMs === null) keepTrying(step, to);
+  if (rollout.isRollback) keepTrying(step, to);
   const failure = findFailure(step, to);
   // If the ring was empty at the step, its first view may have come without the new worker.
-  const awaitsTarget = rollout.watchMs !== null && !to.nodes.some((node) => state.ring.includes(node));
+  const awaitsTarget = !rollout.isRollback && !to.nodes.some((node) => state.ring.includes(node));
   const next = decideChangeover(rollout, from.nodes.length > 0, {
     failure: failure?.text ?? null,
     isTargetReady: readyWorkersOf(step, to).length > 0,
@@ -89,7 +91,7 @@ export function changeOver(step: OperationStep, rollout: ChangeoverRollout, stan
 export function undoUnpublishedStep(step: OperationStep, view: View | null): void {
   const { desired } = step;
   const { rollout, versions } = desired.now;
-  if (view === null || rollout?.kind !== 'changeover' || rollout.part === 0 || rollout.watchMs === null) return;
+  if (view === null || rollout?.kind !== 'changeover' || !hasSwapped(rollout) || rollout.isRollback) return;
   const from = desired.versionNamed(rollout.from);
   const nodes = view.ring.filter((node) => versionSlotOfMember(view.members[node]) === from.versionSlot);
   if (nodes.length === 0) return;
@@ -102,7 +104,7 @@ export function undoUnpublishedStep(step: OperationStep, view: View | null): voi
 function reverseChangeover(step: OperationStep, { from, to }: ChangeoverRollout, why: Reason): void {
   recordRecall(step, step.desired.versionNamed(to), why);
   const course = { from: to, to: from, overMs: 0, sinceMs: null, part: 1 };
-  beginRollout(step, { kind: 'changeover', ...course, watchMs: null });
+  beginRollout(step, { kind: 'changeover', ...course, isRollback: true });
   step.effects.push({ kind: 'welcome' });
   reportRecall(step, to, why, from);
 }
@@ -110,8 +112,7 @@ function reverseChangeover(step: OperationStep, { from, to }: ChangeoverRollout,
 /** Rolls back a changeover to this version, if it has not taken its step yet. Returns the old version's name, or null. */
 export function recallChangeover(step: OperationStep, name: string): string | null {
   const { rollout } = step.desired.now;
-  if (rollout?.kind !== 'changeover' || rollout.to !== name || rollout.watchMs === null || rollout.part === 1)
-    return null;
+  if (rollout?.kind !== 'changeover' || rollout.to !== name || rollout.isRollback || hasSwapped(rollout)) return null;
   reverseChangeover(step, rollout, ownReason('as requested'));
   return rollout.from;
 }

@@ -2,7 +2,7 @@ import { type NodeId, unreachable } from '@limpet/core';
 import type { AppVersion, MoveRollout } from '../../base/desired-state.ts';
 import { ownReason, type Reason } from '../../base/events.ts';
 import { isPlacementPublished, publishPlacement } from './members.ts';
-import { decideRollout, isOneStep } from './rollout.ts';
+import { decideRollout, isOneStep, isWatching } from './rollout.ts';
 import {
   assertNoRollout,
   beginRollout,
@@ -16,26 +16,32 @@ import {
 } from './rollout-steps.ts';
 import type { OperationStep } from './state.ts';
 
-// A rollout of the kind `move`: users go to another version in steps. Its rollback is a move in the other direction.
+// A rollout of the kind `move`: sessions go to another version in steps, and all other users at the end. The old nodes stay while that
+// version is watched. Its rollback is a move in the other direction.
+
+const stepsRemedy =
+  'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which rolls nothing back for failed requests';
 
 export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
   const { state, desired, facts, nowMs } = step;
   const from = desired.versionNamed(rollout.from);
   const to = desired.versionNamed(rollout.to);
   const failure = findFailure(step, to);
-  const { requests, errors } = facts.requestsOf(to.name);
-  // A deploy can be undone for as long as the old nodes run, although its version is the main one by then.
-  const lateFailure = rollout.overMs > 0 ? facts.judge.failureOf(to) : null;
   const wanted = to.nodes.filter((node) => desired.wants(node));
   const isInRing = (node: NodeId): boolean => state.ring.includes(node);
   const isPublished = isPlacementPublished(step.state);
+  const hasAllUsers = rollout.part === 1 && isPublished && (state.view?.slowStart?.shift ?? 1) === 1;
+  if (hasAllUsers) state.watchedSinceMs ??= nowMs;
+  const hasErrors = facts.requestsOf(to.name).errors > 0;
   const next = decideRollout(rollout, from.nodes.length > 0, {
     nowMs: facts.epochMs,
     // A rollback needs only one node of the main version. A rollout needs all nodes of the new one.
     isTargetReady: to === desired.main ? wanted.some(isInRing) : wanted.every(isInRing),
-    failure: failure?.text ?? lateFailure,
+    failure: failure?.text ?? null,
     doubt: facts.judge.doubtOf(to),
-    hasServed: requests > errors && 100 * errors <= (to.errorsMax ?? 100) * requests,
+    hasErrors,
+    hasSessions: facts.hasSessions(),
+    watchedMs: nowMs - (state.watchedSinceMs ?? nowMs),
     isSettled: state.settled && isPublished,
     stepMs: isPublished && state.view?.slowStart === undefined ? nowMs - state.placedAtMs : null,
     isSourceDown: !state.slots.some(({ version }) => version.name === from.name),
@@ -54,22 +60,35 @@ export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
     case 'end':
       removeSource(step, rollout);
       return;
-    case 'back':
-      if (to === desired.main) promote(step, to, from);
-      rollBack(step, to, failure ?? ownReason(next.why));
+    case 'back': {
+      const why = failure ?? ownReason(next.why);
+      const mayBeDueToSteps = rollout.part > 0 && hasErrors && facts.hasSessions();
+      rollBack(step, to, why, mayBeDueToSteps ? stepsRemedy : undefined);
       return;
+    }
     default:
       unreachable(next);
   }
 }
 
-export function rollBack(step: OperationStep, version: AppVersion, why: Reason): void {
-  const { name: main } = step.desired.main;
+/** Rolls back a deploy that moves users to this version or watches it. Returns the old version's name, or null if there is no such deploy. */
+export function recallMove(step: OperationStep, name: string): string | null {
+  const { desired } = step;
+  const { rollout } = desired.now;
+  if (rollout?.to !== name || isOneStep(rollout)) return null;
+  if (name === desired.main.name && !isWatching(desired.now)) return null;
+  rollBack(step, desired.versionNamed(name), ownReason('as requested'));
+  return rollout.from;
+}
+
+export function rollBack(step: OperationStep, version: AppVersion, why: Reason, remedy?: string): void {
+  const { desired } = step;
   // The target of the running rollout can be recalled at any stage.
-  const { rollout } = step.desired.now;
+  const { rollout } = desired.now;
   if (rollout?.to !== version.name || isOneStep(rollout)) assertNoRollout(step);
+  if (rollout !== null && version === desired.main) promote(step, version, desired.versionNamed(rollout.from));
   changeShare(step, version, 0);
-  recordRecall(step, version, why);
-  beginRollout(step, { kind: 'move', from: version.name, to: main, overMs: 0, sinceMs: null, part: 0 });
+  recordRecall(step, version, why, remedy);
+  beginRollout(step, { kind: 'move', from: version.name, to: desired.main.name, overMs: 0, sinceMs: null, part: 0 });
   reportRecall(step, version.name, why);
 }

@@ -4,6 +4,7 @@ import { badCommand, because, ownReason, type Reason } from '../../base/events.t
 import { settlePins } from './kept-versions.ts';
 import { publishPlacement } from './members.ts';
 import { failsToStart } from './nodes.ts';
+import { isWatching } from './rollout.ts';
 import { advanceDrains, setNodes } from './scaling.ts';
 import { announceNewCode, type OperationStep, type StandbyPurpose } from './state.ts';
 
@@ -17,6 +18,7 @@ const crashesMax = 3;
 
 export function beginRollout(step: OperationStep, rollout: Rollout): void {
   step.state.crashes = 0;
+  step.state.watchedSinceMs = null;
   step.desired.change({ rollout });
   publishPlacement(step);
   advanceDrains(step);
@@ -45,7 +47,8 @@ export function countCrash(step: OperationStep, node: NodeId): void {
 export function findFailure(step: OperationStep, version: AppVersion): Reason | null {
   const { desired } = step;
   const { rollout } = desired.now;
-  if (version === desired.main && (rollout === null || rollout.kind === 'move')) return null;
+  const canGoBack = rollout !== null && (rollout.kind !== 'move' || isWatching(desired.now));
+  if (version === desired.main && !canGoBack) return null;
   if (rollout?.to === version.name && !version.nodes.some((node) => desired.wants(node)))
     return ownReason('its nodes are drained');
   const slots = step.state.slots.filter(({ id }) => version.nodes.includes(id));
@@ -55,7 +58,7 @@ export function findFailure(step: OperationStep, version: AppVersion): Reason | 
     const reason = slots.find((slot) => slot.reason !== null)?.reason ?? null;
     return because(`its nodes have crashed ${step.state.crashes} times`, reason);
   }
-  const failure = step.facts.judge.failureOf(version);
+  const failure = step.facts.judge.failureOf(version, rollout?.to === version.name ? rollout.from : null);
   return failure === null ? null : ownReason(failure);
 }
 

@@ -4,9 +4,9 @@ import { badCommand, ownReason, type Reason } from '../../base/events.ts';
 import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf, settlePins } from './kept-versions.ts';
 import { isPlacementPublished } from './members.ts';
 import type { NodeSlot } from './nodes.ts';
-import { isOneStep } from './rollout.ts';
+import { watchTimeOf } from './rollout.ts';
 import { recallChangeover } from './rollout-changeover.ts';
-import { rollBack } from './rollout-move.ts';
+import { recallMove, rollBack } from './rollout-move.ts';
 import {
   assertNoRollout,
   beginStandby,
@@ -42,12 +42,14 @@ export function advanceSwitch(step: OperationStep, rollout: SwitchRollout): void
   const isInRing = to.nodes.every((node) => !desired.wants(node) || state.ring.includes(node));
   // After the switch, page loads change the view all the time.
   const isPlaced = rollout.sinceMs === null ? state.settled : state.view?.homing?.main === to.versionSlot;
-  const next = decideSwitch(rollout, { nowMs, isReady: isInRing && isPlaced });
+  const hasErrors = step.facts.requestsOf(to.name).errors > 0;
+  const overMs = Math.max(rollout.overMs, watchTimeOf(rollout.overMs, hasErrors));
+  const next = decideSwitch({ ...rollout, overMs }, { nowMs, isReady: isInRing && isPlaced });
   const doubt = next === 'end' ? findDoubt(step, to) : null;
   if (doubt !== null) restoreKept(step, doubt);
   else if (next === 'end') endRollout(step);
   if (next !== 'switch') return;
-  const versions = keepMain(desired.now.versions, to, nowMs + rollout.keepMs);
+  const versions = keepMain(desired.now.versions, to, nowMs + Math.max(rollout.keepMs, rollout.overMs));
   desired.change({ versions, rollout: { ...rollout, sinceMs: nowMs, part: 1 }, isDeployed: true });
   publishVersions(step);
   reportVersion(step, `${to.name} serves each page load from now on, and ${rollout.from} is kept for open pages`);
@@ -61,8 +63,8 @@ export function advanceKept(step: OperationStep, version: AppVersion): void {
       .filter((slot) => slot.version.name === version.name)
       .map((slot) => ({ id: slot.id, state: stateOf(step, slot) })),
     pins: state.pins.length,
-    // All nodes stay for as long as the new version may be rolled back.
-    isSettled: state.settled && isPlacementPublished(step.state) && desired.now.rollout?.from !== version.name,
+    isSettled: state.settled && isPlacementPublished(step.state),
+    mayReturn: desired.now.rollout?.from === version.name,
     isOldest: version === keptOf(desired.now.versions).at(-1),
   });
   // While the operator has drained the main version's nodes, the kept ones may be all that serve.
@@ -104,17 +106,21 @@ function stopKept(step: OperationStep, versions: DesiredState['versions'], ended
   setNodes(step, { versions });
 }
 
-/** Makes the newest kept version the main one again, for all users at once. Returns its name. */
+/** Takes back the deploy that is under way, or else makes the newest kept version the main one again. Returns the old version's name. */
 export function rollBackDeploy(step: OperationStep): string {
   const { rollout } = step.desired.now;
-  const restored = rollout && (recallStopFirst(step, rollout.to) ?? recallChangeover(step, rollout.to));
+  const restored = rollout && recallDeploy(step, rollout.to);
   if (restored !== null) return restored;
-  if (rollout !== null && !isOneStep(rollout) && rollout.to !== step.desired.main.name)
-    throw badCommand(
-      `a rollout from ${rollout.from} to ${rollout.to} is in progress: to go back, run limpet canary recall ${rollout.to}`,
-    );
-  if (rollout?.kind !== 'switch' || rollout.to !== step.desired.main.name) assertNoRollout(step);
+  assertNoRollout(step);
   return restoreKept(step, ownReason('as requested'));
+}
+
+/** Takes back the deploy of this version, of whatever kind. Returns the old version's name, or null if no such deploy can be taken back. */
+export function recallDeploy(step: OperationStep, name: string): string | null {
+  const { main, now } = step.desired;
+  if (now.rollout?.kind === 'switch' && now.rollout.to === name && name === main.name)
+    return restoreKept(step, ownReason('as requested'));
+  return recallStopFirst(step, name) ?? recallChangeover(step, name) ?? recallMove(step, name);
 }
 
 /** Returns the name of the version that is restored. A single node first ends its requests and closes its sockets. */

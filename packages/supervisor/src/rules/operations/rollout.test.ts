@@ -23,7 +23,9 @@ const fine: MoveFacts = {
   isTargetReady: true,
   failure: null,
   doubt: null,
-  hasServed: true,
+  hasErrors: false,
+  hasSessions: true,
+  watchedMs: 0,
   isSettled: true,
   isSourceDown: false,
   stepMs: 0,
@@ -38,25 +40,21 @@ const version = (name: string, versionSlot: number): AppVersion => ({
 });
 
 describe('changeover', () => {
-  const decide = (part: number, watchMs: number | null, some: Partial<MoveFacts>): string =>
-    decideChangeover({ ...under(part), kind: 'changeover', watchMs }, true, { ...fine, ...some }).kind;
+  const decide = (part: number, isRollback: boolean, some: Partial<MoveFacts>): string =>
+    decideChangeover({ ...under(part), kind: 'changeover', isRollback }, true, { ...fine, ...some }).kind;
 
   test('takes its step when the new worker is ready, and stops the old one at once', () => {
-    expect([decide(0, 0, { isTargetReady: false }), decide(0, 0, {}), decide(1, 0, {})]).toEqual([
+    expect([decide(0, false, { isTargetReady: false }), decide(0, false, {}), decide(1, false, {})]).toEqual([
       'wait',
       'go',
       'leave',
     ]);
   });
 
-  test('stops an old worker that an earlier release has left on standby', () => {
-    expect(decide(1, 10_000, {})).toBe('leave');
-  });
-
   test('goes back only before its step, and never from a rollback', () => {
     const failing = { failure: 'it crashes' };
-    expect([decide(0, 0, failing), decide(1, 0, failing)]).toEqual(['back', 'leave']);
-    expect([decide(0, null, failing), decide(1, null, failing)]).toEqual(['go', 'leave']);
+    expect([decide(0, false, failing), decide(1, false, failing)]).toEqual(['back', 'leave']);
+    expect([decide(0, true, failing), decide(1, true, failing)]).toEqual(['go', 'leave']);
   });
 });
 
@@ -78,23 +76,39 @@ describe('rollout', () => {
     });
   });
 
-  test('keeps the old nodes a while for a version that has served nobody, and goes back if that fails every request', () => {
-    const decide = (stepMs: number, doubt: string | null, overMs = 20_000): string =>
-      decideRollout({ ...under(1), overMs }, true, { ...fine, hasServed: false, stepMs, doubt }).kind;
-    expect([decide(9_999, null), decide(10_000, null), decide(2_000, null, 2_000)]).toEqual(['wait', 'leave', 'leave']);
-    expect([decide(10_000, 'all have failed'), decide(0, 'all have failed', 0)]).toEqual(['back', 'leave']);
+  const decideEnd = (overMs: number, some: Partial<MoveFacts>): string =>
+    decideRollout({ ...under(1), overMs }, true, { ...fine, nowMs: 99_000, ...some }).kind;
+
+  test('keeps the old nodes until the version has been watched with all its users', () => {
+    expect([9_999, 10_000].map((watchedMs) => decideEnd(20_000, { watchedMs }))).toEqual(['wait', 'leave']);
+    expect([20_000, 0].map((overMs) => decideEnd(overMs, { watchedMs: 10_000, doubt: 'all have failed' }))).toEqual([
+      'back',
+      'leave',
+    ]);
+  });
+
+  test('watches no longer than a short --over, unless a request has failed', () => {
+    expect([false, true].map((hasErrors) => decideEnd(2_000, { watchedMs: 2_000, hasErrors }))).toEqual([
+      'leave',
+      'wait',
+    ]);
+  });
+
+  test('takes one step if there are no sessions, and then watches for the whole time', () => {
+    expect(decideRollout(under(0, null), true, { ...fine, hasSessions: false })).toEqual({ kind: 'go', part: 1 });
+    expect([20_999, 21_000].map((nowMs) => decideEnd(20_000, { nowMs, watchedMs: 19_000 }))).toEqual(['wait', 'leave']);
   });
 
   test('waits until the earlier moves are complete', () => {
     expect(decideRollout(under(0.5), true, { ...fine, nowMs: 99_000, isSettled: false })).toEqual({ kind: 'wait' });
-    expect(decideRollout(under(1), true, { ...fine, isSettled: false })).toEqual({ kind: 'wait' });
+    expect(decideRollout({ ...under(1), overMs: 0 }, true, { ...fine, isSettled: false })).toEqual({ kind: 'wait' });
   });
 
   test('moves the next group of a large cluster before the last one has settled, but does not stop the old nodes', () => {
     const unsettled = { ...fine, nowMs: 12_000, isSettled: false, stepMs: settleWaitMs };
     expect(decideRollout(under(0.5), true, unsettled)).toEqual({ kind: 'go', part: 0.6 });
     expect(decideRollout(under(0.5), true, { ...unsettled, stepMs: null })).toEqual({ kind: 'wait' });
-    expect(decideRollout(under(1), true, unsettled)).toEqual({ kind: 'wait' });
+    expect(decideRollout({ ...under(1), overMs: 0 }, true, unsettled)).toEqual({ kind: 'wait' });
   });
 
   test('moves all users at once without a duration', () => {
@@ -102,7 +116,7 @@ describe('rollout', () => {
   });
 
   test('stops the old nodes when all have moved, and ends when they are down', () => {
-    expect(decideRollout(under(1), true, fine)).toEqual({ kind: 'leave' });
+    expect(decideRollout({ ...under(1), overMs: 0 }, true, fine)).toEqual({ kind: 'leave' });
     expect(decideRollout(under(1), false, fine)).toEqual({ kind: 'wait' });
     expect(decideRollout(under(1), false, { ...fine, isSourceDown: true })).toEqual({ kind: 'end' });
   });

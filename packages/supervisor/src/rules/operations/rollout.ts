@@ -1,14 +1,18 @@
 import { type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
 import type { AppVersion, ChangeoverRollout, DesiredState, MoveRollout, Rollout } from '../../base/desired-state.ts';
-import { successorsOf } from './kept-versions.ts';
+import { successorsOf, unusedVersionSlots } from './kept-versions.ts';
 
-/** Users move in this many groups, with one view each, so that few sessions move at a time. */
+/** Sessions move in this many groups, with one view each, so that few move at a time. */
 const groups = 20;
 /** The next group does not wait longer than this for the sessions of the last one to settle. */
 export const settleWaitMs = 700;
 
-/** How long a version that has got all users at once is watched: the time over which the errors of a version are judged. */
+/** How long a version is watched with all its users: the time over which the errors of a version are judged. */
 export const watchMs = 10_000;
+
+/** A shorter `--over` shortens the watch, unless a request has failed: only later ones tell a slow start from a fault. */
+export const watchTimeOf = (overMs: number, hasErrors: boolean): number =>
+  overMs > 0 && hasErrors ? watchMs : Math.min(overMs, watchMs);
 
 export interface RolloutFacts {
   /** Milliseconds since the epoch. */
@@ -26,8 +30,12 @@ export interface RolloutFacts {
 export interface MoveFacts extends RolloutFacts {
   /** Says so if the target version has failed every request so far. */
   readonly doubt: string | null;
-  /** The target version has served requests, and has not failed more of them than it may. */
-  readonly hasServed: boolean;
+  /** The target version has failed a request. */
+  readonly hasErrors: boolean;
+  /** Limpet keeps sessions, which can move in steps. */
+  readonly hasSessions: boolean;
+  /** For how long the target version has had all its users. */
+  readonly watchedMs: number;
   /** The age of the view with the last step; null while that step is not published, or has a slow start. */
   readonly stepMs: number | null;
 }
@@ -49,17 +57,17 @@ export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: Mo
   if (!facts.isTargetReady || !mayGoOn(rollout, facts)) return { kind: 'wait' };
   if (rollout.part === 1) return decideEnd(rollout, facts);
   const { overMs, sinceMs } = rollout;
-  if (overMs === 0) return { kind: 'go', part: 1 };
+  if (overMs === 0 || (rollout.part === 0 && !facts.hasSessions)) return { kind: 'go', part: 1 };
   const due = 1 + Math.floor((groups * (facts.nowMs - (sinceMs ?? facts.nowMs))) / overMs);
   const part = Math.min(groups, due) / groups;
   if (part === 1 && facts.doubt !== null) return { kind: 'back', why: facts.doubt };
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
 }
 
-/** Clients without cookies come only with the last group, so the old nodes stay a while for a version that has not served anybody yet. */
-function decideEnd({ overMs }: MoveRollout, { hasServed, doubt, stepMs }: MoveFacts): RolloutStep {
-  if (overMs === 0 || hasServed) return { kind: 'leave' };
-  if ((stepMs ?? 0) < Math.min(overMs, watchMs)) return { kind: 'wait' };
+/** A version may fail only for the users who came last, so the old nodes stay until it has been watched with all of them. */
+function decideEnd({ overMs, sinceMs }: MoveRollout, { nowMs, watchedMs, hasErrors, doubt }: MoveFacts): RolloutStep {
+  if (overMs === 0) return { kind: 'leave' };
+  if (nowMs < (sinceMs ?? 0) + overMs || watchedMs < watchTimeOf(overMs, hasErrors)) return { kind: 'wait' };
   return doubt === null ? { kind: 'leave' } : { kind: 'back', why: doubt };
 }
 
@@ -77,13 +85,20 @@ export function decideChangeover(
 ): RolloutStep {
   if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
   if (rollout.part === 1) return { kind: facts.isTargetReady ? 'leave' : 'wait' };
-  if (rollout.watchMs !== null && facts.failure !== null) return { kind: 'back', why: facts.failure };
+  if (!rollout.isRollback && facts.failure !== null) return { kind: 'back', why: facts.failure };
   return facts.isTargetReady ? { kind: 'go', part: 1 } : { kind: 'wait' };
 }
 
 /** Whether the rollout replaces a single node, so that all users move at once. */
 export const isOneStep = (rollout: Rollout | null): boolean =>
   rollout?.kind === 'changeover' || rollout?.kind === 'stop-first';
+
+/** Whether a move has made its version the main one, and the old nodes still wait to take the users back. */
+export const isWatching = ({ versions, rollout }: DesiredState): boolean =>
+  rollout?.kind === 'move' &&
+  rollout.overMs > 0 &&
+  rollout.part === 1 &&
+  versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0);
 
 /** Whether a rollout takes the users to the main version, so that no other version is left to go to. */
 export const endsAtMain = ({ versions: [main], rollout }: DesiredState): boolean =>
@@ -109,7 +124,11 @@ export function placementRulesOf(
           to: versionSlotOf(rollout.to),
           below: Math.round(rollout.part * shiftBuckets),
         };
-  const successors = successorsOf(versions);
+  const successors = { ...successorsOf(versions) };
+  // The main version also serves the sessions of all versions that are gone, so they move with its own. At the last step it is no longer
+  // the main one, but a slow start may still hold sessions back.
+  if (shift !== null && (shift.from === versions[0].versionSlot || shift.below === shiftBuckets))
+    for (const gone of unusedVersionSlots(versions)) successors[gone] ??= shift.from;
   return {
     main: versions[0].versionSlot,
     shift,

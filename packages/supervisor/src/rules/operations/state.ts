@@ -8,7 +8,7 @@ import { NodeSlot, type WorkerState } from './nodes.ts';
 export interface Recall {
   readonly version: string;
   readonly why: Reason;
-  /** What the operator has to know about the version that serves again. */
+  /** What the operator has to know besides, such as a remedy. */
   readonly warning?: string;
   /** The operator has asked for the code on disk since. */
   readonly isOverruled?: true;
@@ -42,6 +42,8 @@ export class OperationState {
 
   /** Crashes of the new version's nodes since the rollout began. */
   crashes = 0;
+  /** Since when the target of a move has all its users; null before. A new supervisor has not seen its responses, and watches anew. */
+  watchedSinceMs: number | null = null;
   lastRecall: Recall | null = null;
   isTrying = false;
   /** How far the trial of the last deploy has got; null if none has passed. */

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest';
+import { ModelSite } from './model-site.ts';
+import { playStory } from './play.ts';
+
+const firstSeed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1);
+const count = Number(process.env['LIMPET_FUZZ_CASES'] ?? 100);
+
+test(`lets each sound version through and takes each broken one back, in ${count} stories without processes`, async () => {
+  const outcomes: string[] = [];
+  for (let seed = firstSeed; seed < firstSeed + count; seed += 1)
+    outcomes.push(...(await playStory(seed, ModelSite.open)));
+  if (count >= 100)
+    expect(outcomes).toEqual(expect.arrayContaining(['deployed', 'rolled back', 'taken back', 'canary']));
+});
