@@ -41,7 +41,7 @@ test('NODE_APP_INSTANCE: a death, a drain, a canary and a deploy: exactly one no
   await operate(cluster, 'canary', 'start', app, '--share', '50', '--nodes', '1');
   await numbers(cluster, ['n1 0', 'n2 1', 'n3 2']);
   await operate(cluster, 'canary', 'recall', 'v2');
-  await operate(cluster, 'deploy', app);
+  await operate(cluster, 'deploy', app, '--over', '2s');
   // It has 0 from its first line on: what it begins at its start is begun there.
   const seen = await waitUntil(async () => {
     const all = await seenOf(cluster);

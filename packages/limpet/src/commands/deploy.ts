@@ -36,7 +36,7 @@ export const deploy = clientCommand({
   ],
   examples: [
     ['limpet deploy', "the running app's file, as it is now"],
-    ['limpet deploy dist/server.js', 'half a minute, with progress'],
+    ['limpet deploy dist/server.js', '30 to 40 seconds, with progress'],
     ['limpet deploy current/app.js --keep-old 15m', 'the release behind a link; open tabs keep working'],
     ['limpet deploy "npm start"', 'a command, as with limpet start, in quotes'],
     ['limpet deploy new.js --over 10m --errors 1', 'takes ten minutes, and rolls back above 1 % of failed requests'],
