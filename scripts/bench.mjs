@@ -16,6 +16,7 @@ import { benchProxies } from './bench/proxies/proxies.mjs';
 import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
+import { benchRestart } from './bench/stacks/restart.mjs';
 import { benchLayers, benchPage, benchStack } from './bench/stacks/stack.mjs';
 import { benchSteps } from './bench/stacks/steps.mjs';
 
@@ -34,6 +35,7 @@ const parts = {
   dashboard: async () => (await tsImport('./bench/dashboard.mjs', import.meta.url)).benchDashboard(),
   'after-kill': benchAfterKill,
   deploy: benchDeploy,
+  restart: benchRestart,
   crowd: benchCrowd,
   overload: benchOverload,
   blocks: benchBlocks,

@@ -22,11 +22,13 @@ import { appFile as file, peerName, startLimpet } from './stacks/setups.mjs';
 
 const nodes = 4;
 const sessions = Number(process.env.USERS ?? 5_000);
-const kills = Number(process.env.KILLS ?? 5);
-/** The loads, as shares of what the slowest side can serve. All sides get the same rate, and one click in four is a POST that writes. */
+const kills = Number(process.env.KILLS ?? 7);
+/** The loads, as shares of what Limpet can serve in that round. All sides get the same rate, and one click in four is a POST that writes. */
 const shares = (process.env.SHARES ?? '0.55,0.8').split(',').map(Number);
 /** Each cluster serves full load and then the measured load for these times before the kill, so that its code is compiled. */
 const [warmMs, leadMs] = [7_000, 4_000];
+/** After the warm-up, full load goes on for this time, to measure the capacity. */
+const capacityMs = 4_000;
 /** A cluster is watched until its node has all its users back, and at least this long: nginx sends nothing to a failed process for 10 s. */
 const watchMs = 13_000;
 /** Further clicks wait in the client, which would otherwise run out of open files. That wait counts too. */
@@ -118,7 +120,7 @@ async function withFresh(start, measure) {
   try {
     const signedIn = { ...side, users: await signIn(side, side.agent) };
     await measureCapacity(signedIn, warmMs);
-    return await measure(signedIn);
+    return await measure({ ...signedIn, capacity: await measureCapacity(signedIn, capacityMs) });
   } finally {
     side.agent.destroy();
     await side.stop();
@@ -126,7 +128,7 @@ async function withFresh(start, measure) {
 }
 
 /** The slowest clicks before and after `act`, the clicks that failed, and the time until it was over. */
-async function measureAround({ url, users, agent }, rate, act) {
+async function measureAround({ url, users, agent, capacity }, rate, act) {
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
   await sleep(leadMs);
@@ -138,7 +140,17 @@ async function measureAround({ url, users, agent }, rate, act) {
     took.reduce((max, { due, ms }) => (due >= beganAt + fromMs && due < beganAt + toMs ? Math.max(max, ms) : max), 0);
   const [death, later] = [slowest(-100, deathMs), slowest(deathMs, Number.POSITIVE_INFINITY)];
   const slow = took.filter(({ due, ms }) => due >= beganAt && ms > slowMs).length;
-  return { slowest: Math.max(death, later), slow, death, later, before: slowest(-3_000, -100), overMs, failed };
+  return {
+    slowest: Math.max(death, later),
+    slow,
+    death,
+    later,
+    before: slowest(-3_000, -100),
+    overMs,
+    failed,
+    capacity,
+    rate,
+  };
 }
 
 async function compare(event, sides, act) {
@@ -148,19 +160,18 @@ async function compare(event, sides, act) {
     ...Object.fromEntries(copyOtherBuilds(file).map(([name, build]) => [name, () => startOwn(build)])),
     ...sides,
   }).filter(([name]) => isSelected(name));
-  const capacities = [];
-  for (const [, start] of RATE ? [] : starts)
-    capacities.push(await withFresh(start, (side) => measureCapacity(side, 4_000)));
-  const capacity = `of the least capacity of ${capacities.map(Math.round).join(', ')}`;
-  const loads = RATE
-    ? [[Number(RATE), '']]
-    : shares.map((share) => [share * Math.min(...capacities), `, ${share} ${capacity}`]);
-  for (const [rate, about] of loads) {
+  for (const share of RATE ? [null] : shares) {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
-    for (let round = 0; round < kills; round += 1)
-      for (const [at, [, start]] of starts.entries())
-        results[at].rounds.push(await withFresh(start, (side) => measureAround(side, rate, () => act(side, round))));
-    print(event, results, `${Math.round(rate)} clicks/s${about}`);
+    for (let round = 0; round < kills; round += 1) {
+      // The machine's speed drifts, so the first side of each round sets that round's rate.
+      let rate = RATE ? Number(RATE) : null;
+      const measure = (side) => {
+        rate ??= share * side.capacity;
+        return measureAround(side, rate, () => act(side, round));
+      };
+      for (const [at, [, start]] of starts.entries()) results[at].rounds.push(await withFresh(start, measure));
+    }
+    print(event, results, RATE ? `${RATE} clicks/s` : `${share} of the first side's capacity`);
   }
 }
 
@@ -180,6 +191,8 @@ function print(event, sides, load) {
     ['  in the 3 s before', describe(side, 'before')],
     ...(side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
     [`  clicks over ${slowMs} ms`, side.rounds.map(({ slow }) => slow).join(' ')],
+    ['  clicks a second', side.rounds.map(({ rate }) => Math.round(rate)).join(' ')],
+    ['  capacity', side.rounds.map(({ capacity }) => Math.round(capacity)).join(' ')],
     ['  failed clicks', side.rounds.map(({ failed }) => failed).join(' ')],
   ]);
   printTable(
