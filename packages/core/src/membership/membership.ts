@@ -20,7 +20,7 @@ import { SlowStart, withShares } from './slow-start.ts';
 
 export type { MembershipEffect, MembershipEvent, MembershipOptions } from './events.ts';
 export { rejoinWaitMs } from './ring-changes.ts';
-export { loadReportMs } from './slow-start.ts';
+export { catchUpMs, loadReportMs } from './slow-start.ts';
 
 /** How long the first view waits for the other nodes once one is ready, in milliseconds. */
 export const firstViewWaitMs = 5_000;
@@ -78,6 +78,11 @@ export class Membership {
       const member = inherited.members[id];
       if (member !== undefined) this.#ending.add(formatAddress(member));
     }
+  }
+
+  /** Whether the members serve so many requests that users would feel a start. */
+  isBusy(nowMs: number): boolean {
+    return this.#view !== null && this.#slowStart.isBusy(this.#view, nowMs);
   }
 
   /** The newest view published, or inherited; null before the first. */

@@ -7,6 +7,8 @@ import {
   type View,
 } from '../placement/view.ts';
 
+/** After a death, the survivors get this time to catch up with their new users, before work begins for which no request waits. */
+export const catchUpMs = 500;
 /** A new process begins with this share of its users. */
 export const slowStartShare = 1 / 16;
 /** A node that returns after a death begins with this share, so that its first users come one at a time. */
@@ -76,7 +78,7 @@ export class SlowStart {
     const isTarget = versionSlot === shift?.to && shift.below > 0;
     const getsUsers = before.members[node] === undefined && (versionSlot === main || isTarget);
     const hasPeers = before.ring.some((other) => versionSlotAt(before, other) === versionSlot);
-    if (!getsUsers || !hasPeers || !this.#isBusy(before, nowMs)) return view;
+    if (!getsUsers || !hasPeers || !this.isBusy(before, nowMs)) return view;
     const shares = view.slowStart ?? noSlowStart;
     return withShares(view, {
       ...shares,
@@ -91,7 +93,7 @@ export class SlowStart {
     // Only the first move of users begins slowly. A later one finds warm code, and so does a rollback, which must not wait.
     const isFirst = is !== null && is.below > 0 && (was === null || was.below === 0);
     const isCold = membersOf(view, is?.to).some((member) => !this.#warm.has(formatAddress(member)));
-    const shift = isFirst && isCold && this.#isBusy(before, nowMs) ? slowStartShare : 1;
+    const shift = isFirst && isCold && this.isBusy(before, nowMs) ? slowStartShare : 1;
     return withShares(view, { ...(view.slowStart ?? noSlowStart), shift });
   }
 
@@ -103,7 +105,7 @@ export class SlowStart {
     const cold = view.ring.filter((node) => node in shares.nodes || targets.includes(node));
     const stepMs = nowMs - this.#viewAtMs;
     if (stepMs < stepMsMax && !cold.every((node) => this.#reported.has(node))) return null;
-    if (!this.#isBusy(view, nowMs)) return withShares(view, noSlowStart);
+    if (!this.isBusy(view, nowMs)) return withShares(view, noSlowStart);
     if (stepMs < stepMsMax && !this.#keepUp(cold, view)) return null;
     const raise = (share = 1): number => Math.max(share * factor, Math.min(share * firstFactor, slowStartShare));
     const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share]) => [node, raise(share)]));
@@ -122,7 +124,7 @@ export class SlowStart {
     return this.#requests * Math.exp((this.#requestsAtMs - nowMs) / rateWindowMs);
   }
 
-  #isBusy({ ring }: View, nowMs: number): boolean {
+  isBusy({ ring }: View, nowMs: number): boolean {
     return (1_000 * this.#recentRequests(nowMs)) / rateWindowMs >= busyPerSecond * ring.length;
   }
 }

@@ -1,4 +1,4 @@
-import { defaultPlacementRules, type View } from '@limpet/core';
+import { catchUpMs, defaultPlacementRules, nodeIdAt, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { lookupsPerTurn, lookupsPerTurnMin, turnMs } from './background-limits.ts';
 import { Housekeeping, type HousekeepingOptions, yieldFrom, yieldMsMax } from './housekeeping.ts';
@@ -62,6 +62,13 @@ test('leaves a large index alone after a view change while requests wait, for a 
   };
   expect([looksAt(9, 0), looksAt(0, 50), looksAt(9, 50)]).toEqual([0, lookupsPerTurn, 0]);
   expect(looksAt(9, yieldMsMax)).toBe(lookupsPerTurn);
+});
+
+test('leaves a large index alone right after a death, before any request has waited', () => {
+  const { turn } = housekeepingOf(yieldFrom, 0);
+  const death = viewOf(2);
+  turn({ ...viewOf(1), ring: [nodeIdAt(9)] }, 0);
+  expect([turn(death, 0).looks, turn(death, catchUpMs).looks]).toEqual([0, lookupsPerTurn]);
 });
 
 test('sweeps while requests wait if the index is small, or room is short', () => {

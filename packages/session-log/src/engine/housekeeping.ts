@@ -1,5 +1,6 @@
 import {
   assign,
+  catchUpMs,
   differsOnlyInOverrides,
   endedMarginMs,
   isCrowded,
@@ -65,7 +66,7 @@ const hurryEveryMs = 30_000;
 const takeOverAfterMsMax = 1_000;
 /**
  * For `yieldMsMax` after a view change, an index of at least `yieldFrom` entries is swept only while requests wait less than `yieldWaitMs`,
- * and not between the groups of a deploy. Requests take the sessions that they need by themselves.
+ * and neither between the groups of a deploy nor within `catchUpMs` of a death. Requests take the sessions that they need by themselves.
  */
 export const [yieldMsMax, yieldFrom, yieldWaitMs] = [6_000, 1_000, 2];
 
@@ -90,6 +91,7 @@ export class Housekeeping {
   #hurriedAtMs = Number.NEGATIVE_INFINITY;
   #view: View | null = null;
   #yieldUntilMs = 0;
+  #catchUpUntilMs = 0;
   /** The rest of `lookupsPerTurn` after a turn that ran out of time. */
   #lookupsLeft = 0;
   #toTakeOver = 0;
@@ -189,11 +191,13 @@ export class Housekeeping {
     const before = this.#view;
     if (before !== view && (before === null || !differsOnlyInOverrides(before, view)))
       this.#yieldUntilMs = now() + yieldMsMax;
+    if (before !== view && before?.ring.some((node) => !(node in view.members)))
+      this.#catchUpUntilMs = now() + catchUpMs;
     this.#view = view;
     // The next step of a slow start would outdate the count, and move again what has been copied.
     const isStep = view.slowStart !== undefined && view.leaving.length === 0;
     const mayYield = now() < this.#yieldUntilMs && log.size >= yieldFrom;
-    const yields = mayYield && (isMidShift(view) || (waitMs?.() ?? 0) >= yieldWaitMs);
+    const yields = mayYield && (now() < this.#catchUpUntilMs || isMidShift(view) || (waitMs?.() ?? 0) >= yieldWaitMs);
     return (isStep || yields) && !isCrowded(log.room.usage);
   }
 

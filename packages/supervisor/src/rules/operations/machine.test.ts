@@ -1,4 +1,4 @@
-import { type JudgedStatus, nodeIdAt, verdicts } from '@limpet/core';
+import { catchUpMs, type JudgedStatus, nodeIdAt, verdicts } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { initialDesiredState } from '../../base/desired-state.ts';
 import { ownReason } from '../../base/events.ts';
@@ -80,6 +80,23 @@ function start(nodes: number) {
   }
   return { machine, state, step, ready, settle, status, failToStart, hang, end };
 }
+
+describe('the restart after a death', () => {
+  test.each([
+    ['waits while busy nodes take the users over', 2, 1_000, true],
+    ['does not wait on a quiet site', 2, 5, false],
+    ['does not wait if no other node serves', 1, 1_000, false],
+  ])('%s', (_, nodes, requests, waits) => {
+    const { machine, state, step } = start(nodes);
+    const worker = state.slotOf('n1').worker ?? expect.unreachable();
+    const death = { node: nodeIdAt(1), incarnation: 1, cause: 'killed', how: 'SIGKILL', running: null } as const;
+    step({ kind: 'traffic', requests });
+    step({ kind: 'exited', worker, death });
+    step({ kind: 'ended', worker, why: ownReason('it has ended'), isKilled: true, downMs: 0 });
+    const starts = [catchUpMs - 1, catchUpMs].map((nowMs) => launched(machine.step({ kind: 'due' }, nowMs, facts)));
+    expect(starts).toEqual(waits ? [[], ['n1']] : [['n1'], []]);
+  });
+});
 
 describe('a deploy of a single node', () => {
   test.each([

@@ -1,4 +1,4 @@
-import { lagMsMax, type Member, type NodeId, versionSlotOfMember } from '@limpet/core';
+import { catchUpMs, lagMsMax, type Member, type NodeId, versionSlotOfMember } from '@limpet/core';
 import { numberInstances, versionAt } from '../../base/desired-state.ts';
 import { ownReason } from '../../base/events.ts';
 import type { WorkerEnding } from './events.ts';
@@ -10,8 +10,8 @@ import { announceNewCode, type OperationState, type OperationStep, warn } from '
 
 // When a worker starts, how long it may take, and what follows if it fails.
 
-/** Delays a restart so that the survivors take over first: starting Node costs a third of a second of CPU time. */
-const takeOverMs = 60;
+/** A restart follows this long after a death, so that the view without the worker goes out first. */
+const restartMs = 60;
 /** The ready timeout runs in steps. No event shows that a child process listens, so each step of a first start looks for one. */
 const startStepMs = 2_000;
 
@@ -307,5 +307,10 @@ export function restartLater(step: OperationStep, worker: WorkerState, { why, is
     const retryMs = decision.delayMs;
     effects.push({ kind: 'emit', event: { kind: 'start-failed', ...about, incarnation: slot.incarnation, retryMs } });
     slot.nextStartAtMs = nowMs + retryMs;
-  } else slot.nextStartAtMs = nowMs + Math.max(decision.delayMs, takeOverMs);
+  } else {
+    // A start would take a processor from the nodes that now serve this one's users.
+    const hasStandIn = state.ring.some((node) => state.findSlot(node)?.version.name === slot.version.name);
+    const isTakingOver = hasStandIn && state.membership?.isBusy(nowMs) === true;
+    slot.nextStartAtMs = nowMs + Math.max(decision.delayMs, isTakingOver ? catchUpMs : restartMs);
+  }
 }
