@@ -402,7 +402,12 @@ export class RequestAdmission {
       recorded({ entry: null, kept: null });
       return;
     }
-    Promise.resolve(this.#options.engine.findRequest(session, request, keyed?.key ?? null)).then(
+    const result = this.#options.engine.findRequest(session, request, keyed?.key ?? null);
+    if (!(result instanceof Promise)) {
+      recorded(result);
+      return;
+    }
+    result.then(
       (found) => {
         if (!admission.isGone()) recorded(found);
       },

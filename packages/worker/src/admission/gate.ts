@@ -174,6 +174,13 @@ export class Gate {
     return this.#cut;
   }
 
+  /** Tells the balancer that the app gets the request now. `writeProcessing` would make V8 discard the compiled code of every write. */
+  announceStart(): void {
+    this.#native([{ chunk: 'HTTP/1.1 102 Processing\r\n\r\n', encoding: 'utf8' }], (error) => {
+      if (error) this.#socket.destroy(error);
+    });
+  }
+
   /** Sends these bytes instead of the app's response, then closes the connection. */
   respond(bytes: string | Buffer, done: WriteCallback = () => {}): void {
     this.#cut = true;

@@ -140,7 +140,7 @@ class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
     if (this.head.admit) {
       // The balancer sends a request again if its start was not announced, so one whose start cannot be announced must not run.
       if (!this.#req.socket.writable) return void this.#req.socket.destroy();
-      response?.writeProcessing();
+      if (response !== null) this.#gate.announceStart();
     }
     this.#handler.calling = this.request;
     exchanges.runStores({ request: this.#req, response }, this.#callApp);
