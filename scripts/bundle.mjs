@@ -56,16 +56,33 @@ const httpWithoutUndici = {
   },
 };
 
+/**
+ * The index of undici loads `fetch`, its caches and its mocks, which is a quarter of a balancer's start. Its version is pinned, so the bundle
+ * names the files that the balancer uses. The build fails if it imports another name. Its clients have `dispatch`, but no `request`.
+ */
+const undiciClientsOnly = {
+  name: 'undici-clients-only',
+  setup(context) {
+    const files = { buildConnector: 'core/connect', Client: 'dispatcher/client', Pool: 'dispatcher/pool' };
+    const lines = Object.entries(files).map(
+      ([name, file]) => `export { default as ${name} } from 'undici/lib/${file}.js';`,
+    );
+    context.onResolve({ filter: /^undici$/ }, ({ importer }) =>
+      importer.startsWith(join(root, 'packages', 'balancer')) ? { path: 'undici', namespace: 'parts' } : null,
+    );
+    context.onLoad({ filter: /^undici$/, namespace: 'parts' }, () => ({ contents: lines.join('\n') }));
+  },
+};
+
 const common = {
   // The bundle labels each module with its path from this folder, and the profiler reads those labels.
   absWorkingDir: root,
   bundle: true,
   platform: 'node',
   target: 'node20.19',
-  charset: 'utf8',
   sourcemap: 'linked',
   legalComments: 'none',
-  plugins: [httpWithoutUndici, registry],
+  plugins: [httpWithoutUndici, undiciClientsOnly, registry],
   write: false,
   logLevel: 'warning',
 };
@@ -87,6 +104,10 @@ const builds = await Promise.all([
 ]);
 const outputFiles = builds.flatMap((one) => one.outputFiles);
 
+/** One character beyond Latin-1 makes V8 keep a whole file in two bytes for each. esbuild escapes those in strings, but not in comments. */
+const toAscii = (text) =>
+  text.replace(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
 function writeChanged(path, text) {
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return;
   writeFileSync(`${path}.new`, text);
@@ -96,7 +117,7 @@ function writeChanged(path, text) {
 mkdirSync(bundle, { recursive: true });
 for (const { path, text: built } of outputFiles) {
   const text = values['without-maps'] ? built.replace(/^\/\/# sourceMappingURL=.*\n?$/m, '') : built;
-  writeChanged(path, text);
+  writeChanged(path, toAscii(text));
 }
 const wanted = new Set(outputFiles.map(({ path }) => path));
 for (const entry of readdirSync(bundle, { withFileTypes: true }))
