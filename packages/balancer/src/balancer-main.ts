@@ -1,21 +1,10 @@
 import { setFlagsFromString } from 'node:v8';
+import { closeHighDescriptor } from '@limpet/transport';
+import { enableCompileCache, loadBuiltins } from '@limpet/transport/compile-cache';
 import { type BalancerIdentity, parseIdentity } from './launch.ts';
 import { PortHolder } from './port-holder.ts';
 
 /** The entry of a balancer process, or of the port's holder: `LIMPET_RUN` holds its identity, descriptor 3 is the listening socket. */
-
-// A request's objects are short-lived. In the first busy seconds V8 would conclude otherwise and allocate them in the old generation from
-// then on, which makes garbage collection take a quarter of the time.
-setFlagsFromString('--no-allocation-site-pretenuring');
-// Frees buffers on the main thread: on busy processors the helper thread runs late, and they pile up.
-setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-// The same for the memory of finished compilations, which malloc would then keep for good. Node 20 does not have this compiler.
-if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
-// Node defines these globals with getters, which V8 calls at every use.
-Object.defineProperties(globalThis, {
-  performance: { value: performance, writable: true },
-  Buffer: { value: Buffer, writable: true },
-});
 
 const run = parseIdentity(process.env.LIMPET_RUN);
 delete process.env.LIMPET_RUN;
@@ -23,6 +12,23 @@ if (run === null) {
   process.stderr.write('this file is started by limpet start\n');
   process.exit(2);
 }
+
+if (run.role === 'balancer') loadBuiltins('http2 https');
+// A request's objects are short-lived. In the first busy seconds V8 would conclude otherwise and allocate them in the old generation from
+// then on, which makes garbage collection take a quarter of the time.
+setFlagsFromString('--no-allocation-site-pretenuring');
+// Frees buffers on the main thread: on busy processors the helper thread runs late, and they pile up.
+setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+// The same for the memory of finished compilations, which malloc would then keep for good. Node 20 does not have this compiler.
+if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
+enableCompileCache(run.compileCache);
+// Node defines these globals with getters, which V8 calls at every use.
+Object.defineProperties(globalThis, {
+  performance: { value: performance, writable: true },
+  Buffer: { value: Buffer, writable: true },
+});
+
+closeHighDescriptor();
 process.stdout.on('error', () => {});
 process.stderr.on('error', () => {});
 // These are meant for the supervisor, and may be sent to all processes of a service. At SIGUSR1, Node would start its debugger.

@@ -45,7 +45,6 @@ import {
 import { HttpListener } from './listener/http-listener.ts';
 import { ClientRefusals, createLog, type Logger, logException } from './log/log.ts';
 import { Pools } from './pools/pools.ts';
-import { probe } from './proxy/internal-request.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
 import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
 import { AccessLog } from './telemetry/access-log.ts';
@@ -236,7 +235,10 @@ export class Balancer {
     if (this.#isStopping) return;
     this.#isStopping = true;
     const listener = this.#listener;
-    listener?.refuseNew();
+    let isEmpty = listener === null;
+    listener?.refuseNew(() => {
+      isEmpty = true;
+    });
     const startedAt = performance.now();
     let connections = 0;
     // Counted in checks, because a request that arrives during a stall of this process is still unread after it.
@@ -248,7 +250,9 @@ export class Balancer {
       quietMs = open === connections ? quietMs + stopCheckMs : 0;
       connections = open;
       isGraceOver ||=
-        (open === 0 ? passedMs : quietMs) >= idleGraceMs || passedMs >= Math.min(idleGraceMsMax, graceMs / 2);
+        isEmpty ||
+        (open === 0 ? passedMs : quietMs) >= idleGraceMs ||
+        passedMs >= Math.min(idleGraceMsMax, graceMs / 2);
       if (isGraceOver) listener?.closeIdle();
       for (const stream of this.#context.eventStreams) stream.cut();
       const inFlight = this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight;
@@ -309,7 +313,7 @@ export class Balancer {
         this.#listener?.setTicketKey(Buffer.from(message.key));
         return;
       case 'probe':
-        void this.#probe(message);
+        this.#probe(message);
         return;
       case 'stop':
         this.stop(message.graceMs);
@@ -387,10 +391,9 @@ export class Balancer {
     this.#end(1);
   }
 
-  async #probe({ node, cookie, sequence }: Extract<FromSupervisor, { kind: 'probe' }>): Promise<void> {
+  #probe({ cookie, sequence }: Extract<FromSupervisor, { kind: 'probe' }>): void {
     const pins = cookie === undefined ? [] : this.#context.pools.findPins(cookie, this.#cluster.table);
-    const ok = node !== undefined && (await probe(this.#context, node).catch(() => false));
-    this.#report({ kind: 'probed', sequence, ok, ...(pins.length > 0 && { pins }) });
+    this.#report({ kind: 'probed', sequence, ...(pins.length > 0 && { pins }) });
   }
 
   #reportReset(upstream: NodeConnections): void {

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { assertStarter, type FromSupervisor, type ToSupervisor } from '@limpet/core';
+import { planDescriptors } from '@limpet/transport';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
 export interface BalancerIdentity {
@@ -8,17 +9,21 @@ export interface BalancerIdentity {
   readonly name: string;
   readonly incarnation: number;
   readonly sockets: string;
+  /** The folder for Node's compile cache. */
+  readonly compileCache?: string;
 }
 
 /** Reads `LIMPET_RUN`; null when it is absent or for another role. Throws LIMPET_UPGRADED. */
 export function parseIdentity(text: string | undefined): BalancerIdentity | null {
   const value = parseJson(text ?? '');
   if (typeof value !== 'object' || value === null) return null;
-  const { role, name, incarnation, sockets } = value as { readonly [key: string]: unknown };
+  const { role, name, incarnation, sockets, compileCache } = value as { readonly [key: string]: unknown };
   if ((role !== 'balancer' && role !== 'holder') || typeof name !== 'string' || typeof sockets !== 'string')
     return null;
   assertStarter(value);
-  return typeof incarnation === 'number' ? { role, name, incarnation, sockets } : null;
+  return typeof incarnation === 'number'
+    ? { role, name, incarnation, sockets, ...(typeof compileCache === 'string' && { compileCache }) }
+    : null;
 }
 
 function parseJson(text: string): unknown {
@@ -54,7 +59,7 @@ export function spawnSibling(
       cwd: program.cwd,
       env: program.env,
       detached: true,
-      stdio: ['ignore', log, log, listenFd, ...(hasRedirect ? [redirectFd] : [])],
+      stdio: planDescriptors(log, hasRedirect ? [listenFd, redirectFd] : [listenFd]),
     });
     if (child.pid === undefined) child.once('error', failed);
     else report({ kind: 'spawned', sequence, pid: child.pid, why: '' });

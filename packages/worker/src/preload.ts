@@ -3,14 +3,14 @@
  * main thread reads the worker's identity, and removes it from the environment before the app starts.
  */
 import { isMainThread } from 'node:worker_threads';
+import { compileEagerly, enableCompileCache, loadBuiltins } from '@limpet/transport/compile-cache';
 import { consumeIdentity } from './control/identity.ts';
-import { compileEagerly, enableCompileCache, loadBuiltins } from './process/compile-cache.ts';
 import { hideFlags, markMainModule, setWorkerFlags } from './process/node-settings.ts';
 
 const run = isMainThread ? consumeIdentity(process.env) : null;
 hideFlags(run?.flags);
 if (run !== null) {
-  await loadBuiltins();
+  loadBuiltins('async_hooks child_process cluster crypto dgram http inspector os perf_hooks timers/promises zlib');
   setWorkerFlags();
   // After the flags, because V8 accepts only code that was compiled with the same ones.
   enableCompileCache(run.compileCache);

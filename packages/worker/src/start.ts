@@ -11,7 +11,8 @@ import {
 } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
 import { createSessionIdGenerator } from '@limpet/session-log';
-import { lowerHelperPriority, spareUnsentResponses } from '@limpet/transport';
+import { closeHighDescriptor, lowerHelperPriority, spareUnsentResponses } from '@limpet/transport';
+import { flushCompileCache } from '@limpet/transport/compile-cache';
 import { RunningRequests } from './admission/admission.ts';
 import { proveGate } from './admission/gate-proof.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
@@ -42,7 +43,6 @@ import { appReadsPort, SiteChoice } from './listen/site-choice.ts';
 import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
 import { appMentions } from './process/app-modules.ts';
-import { flushCompileCache } from './process/compile-cache.ts';
 import { closeDebuggerAtExit, markHeapSnapshots } from './process/debugging.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { hideInstanceFromConfig } from './process/node-config.ts';
@@ -51,7 +51,7 @@ import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
 import { startReports } from './reports.ts';
 import { standByOnRequest } from './standby.ts';
 import { GracefulStop } from './stop.ts';
-import { createEmptySession, findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
+import { createEmptySession, findHeaviest, findSession, probeSession, SessionLocator } from './store/inspect.ts';
 import { openExternalStore, openLogStore, type StoreOptions, type WorkerStore } from './store/store.ts';
 
 /** How long requests may finish when a worker stops without a supervisor. */
@@ -89,6 +89,8 @@ interface WorkerWithStore extends ConnectedWorker {
 /** What is set when the app begins to load, and needed when it is ready. */
 interface AppStart {
   instance: number;
+  /** Whether the app's code names NODE_APP_INSTANCE. The search takes a tenth of a start if the app has ES modules. */
+  readsInstance?: boolean | undefined;
 }
 
 /** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
@@ -124,6 +126,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
 }
 
 function prepareProcess(run: WorkerIdentity): void {
+  closeHighDescriptor();
   lowerHelperPriority(run.flags);
   // Output normally goes to files, but an operator may use pipes. A closed pipe must not crash the worker.
   process.stdout.on('error', () => {});
@@ -281,7 +284,12 @@ function answerSessionQuestions({ control, store }: WorkerWithStore, readsOwnCoo
         .catch(() => [])
         .then((sessions) => control.send({ kind, sequence, sessions }));
     }
-    if (message.kind === 'find') {
+    if (message.kind === 'find' && message.isProbe) {
+      const { sequence, name } = message;
+      void probeSession(store.engine, name)
+        .catch(() => false)
+        .then((isServed) => control.send({ kind: 'found', sequence, session: null, isServed }));
+    } else if (message.kind === 'find') {
       const { sequence, name } = message;
       void findSession(store.sessions, store.engine, name)
         .catch(() => null)
@@ -309,20 +317,19 @@ function reportReadiness(
   const ownsEarlyConnections = welcome.store.includes('://');
   const findEsModules = watchAppMemory(memory, findings, { ownFolders, ownsEarlyConnections });
   let startMemoryBytes: number | undefined;
-  let readsInstance: boolean | undefined;
   const earlySocket = welcome.readyPath || welcome.waitReady ? new EarlySocket() : null;
   const readiness = new Readiness(welcome.waitReady, () => {
     earlySocket?.close();
     findEsModules();
     flushCompileCache();
-    readsInstance ??= findInstanceVariable(memory);
+    start.readsInstance ??= findInstanceVariable(memory);
     startMemoryBytes ??= process.memoryUsage.rss();
     control.send({
       kind: 'ready',
       memoryBytes: startMemoryBytes,
       notes: notes.all,
       askedPort: askedPort(),
-      ...(readsInstance && { startInstance: start.instance }),
+      ...(start.readsInstance && { startInstance: start.instance }),
     });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
@@ -445,7 +452,7 @@ function renewSocketsWhenTold(
 async function awaitTurnToLoad(control: ControlClient, start: AppStart): Promise<void> {
   // The control link is unreferenced, so without a timer the waiting process would exit.
   const alive = setInterval(() => {}, 60_000);
-  await control.mayRun;
+  start.readsInstance = (await control.mayRun).readsInstance;
   clearInterval(alive);
   start.instance = Number(process.env.NODE_APP_INSTANCE);
 }

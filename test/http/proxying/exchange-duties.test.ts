@@ -30,7 +30,7 @@ describe('the balancer', () => {
   test('responds with 503 at the deadline if no worker takes a request with Expect, and never asks for its body', async () => {
     const lonely = await Rig.start({ welcome: { deadlineMs: 100 } });
     lonely.cluster.publishWithout([nodeIdAt(1)]);
-    lonely.cluster.tell({ kind: 'probe', node: nodeIdAt(1), sequence: 1 });
+    lonely.cluster.tell({ kind: 'probe', sequence: 1 });
     await lonely.cluster.until('probed');
     const client = await lonely.ask(request('/d17', ['Content-Length: 3', 'Expect: 100-continue'], 'POST'));
     expect(client.text).toMatch(/^HTTP\/1\.1 503 /);

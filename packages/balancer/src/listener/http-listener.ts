@@ -106,8 +106,14 @@ export class HttpListener {
     this.#tls?.setTicketKey(ticketKey);
   }
 
-  /** Closes the ports shortly. Connected clients are told to reconnect for their next request. */
-  refuseNew(): void {
+  /**
+   * Closes the ports shortly. Connected clients are told to reconnect for their next request. `onEmpty` is called when the ports and all
+   * their connections have closed, also those that still await a PROXY header.
+   */
+  refuseNew(onEmpty: () => void): void {
+    void Promise.all(this.#servers.map((server) => new Promise((closed) => server.once('close', closed)))).then(
+      onEmpty,
+    );
     closePorts(this.#servers, () => {
       this.#fast.refuseNew();
       this.#http2?.drain();

@@ -1,35 +1,22 @@
-import { randomBytes as secureRandom } from 'node:crypto';
-import {
-  formatSessionId,
-  randomBytes as idRandomBytes,
-  internalHeaders,
-  type NodeId,
-  placementBytes,
-  type RequestId,
-  type SessionId,
-  versionSlotOfMember,
-} from '@limpet/core';
+import type { RequestId, SessionId } from '@limpet/core';
 import { ByteRange } from '../connection/bytes.ts';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import { emptyBody } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
-import type { ClusterState } from '../state/cluster-state.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
 import type { AttemptInfo } from './internal-lines.ts';
 import { type NodeContext, NodeRouter } from './node-router.ts';
-import { newRequestId, ProxyRequest } from './request.ts';
+import { ProxyRequest } from './request.ts';
 import type { FinalResult } from './results.ts';
 
-/** A request without a client connection: a probe, or one of the simulator. */
+/** A request without a client connection, for the simulator. */
 export interface InternalRequest {
   readonly id: RequestId;
   readonly session: SessionId | null;
   readonly method: string;
   readonly path: string;
   readonly declared: boolean;
-  /** Alternating name and value. */
-  readonly lines?: readonly string[];
 }
 
 /** Makes an attempt in place of `Attempt`, and ends it with `request.attemptEnded`. */
@@ -68,13 +55,13 @@ class SimulatedRouter extends NodeRouter {
   }
 }
 
-const headOf = ({ method, path, lines = [] }: InternalRequest): RequestHead => ({
+const headOf = ({ method, path }: InternalRequest): RequestHead => ({
   kind: 'head',
   method,
   path,
   host: 'localhost',
   forwardedHost: 'localhost',
-  lines: HeaderLines.ofList(lines),
+  lines: HeaderLines.ofList([]),
   framing: { kind: 'none' },
   client: '127.0.0.1 0 http',
   cookie: undefined,
@@ -101,35 +88,4 @@ export class NullDownstream implements Downstream {
   }
   end(): void {}
   cut(): void {}
-}
-
-/** Maximum random placements tried to find one that maps to the node. */
-const drawsMax = 100_000;
-
-/**
- * Measures how soon users of `node` are served again: an internal request for a placement that was that node's, along
- * the same path as theirs. True when a worker answered it.
- */
-export async function probe(context: NodeContext, node: NodeId): Promise<boolean> {
-  const { settings } = context.cluster;
-  const session = drawSession(context.cluster, node);
-  if (settings === null || session === null) return false;
-  const own = { id: newRequestId().text as RequestId, session, method: 'GET', path: '/', declared: false };
-  const end = await forwardInternalRequest(context, { ...own, lines: [internalHeaders.probe, '1'] });
-  return end.kind === 'buffered' && end.head.status === 204;
-}
-
-/** An unused session id whose primary was the node in the last view that had it. */
-function drawSession(cluster: ClusterState, node: NodeId): SessionId | null {
-  const view = cluster.lastRingOf(node);
-  const key = cluster.settings?.macKeys[0];
-  const isPrimary = view === null ? null : cluster.primaryTestFor(view, node);
-  if (isPrimary === null || key === undefined) return null;
-  const versionSlot = versionSlotOfMember(view?.members[node]);
-  for (let draw = 0; draw < drawsMax; draw++) {
-    const placement = secureRandom(placementBytes);
-    if (isPrimary(placement))
-      return formatSessionId({ versionSlot, placement, random: secureRandom(idRandomBytes) }, key);
-  }
-  return null;
 }

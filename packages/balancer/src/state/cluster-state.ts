@@ -3,19 +3,15 @@ import type { Welcome } from '@limpet/config';
 import {
   assert,
   compareViews,
-  createFirstRankTest,
   createRank,
   type Death,
-  type FirstRankTest,
   type FromSupervisor,
   formatAddress,
   hasMember,
   type Member,
-  type NodeId,
   noVersionRules,
   parseReplayables,
   planClientConnections,
-  primaryTestFor,
   type ReplayableRoute,
   sipKey,
   type VersionPlan,
@@ -71,11 +67,8 @@ export class ClusterState {
   /** For the requests that wait for a start of the app, or have waited for the last one. */
   startGate: StartGate | null = null;
   #rankKey: Uint8Array | null = null;
-  #isBest: FirstRankTest | null = null;
   /** The routing table of the newest view. Swapped whole: a request reads it once per attempt. */
   table: RoutingTable | null = null;
-  /** The last view in which each node was in the ring. */
-  readonly #lastRing = new Map<NodeId, View>();
   #settled: { readonly view: ViewNumber; readonly whole: boolean } | null = null;
   readonly #deaths = new Map<string, Death>();
   /** Addresses of the members that are suspect. */
@@ -116,11 +109,6 @@ export class ClusterState {
     return this.table?.view ?? null;
   }
 
-  /** The last view in which this node could be primary. */
-  lastRingOf(node: NodeId): View | null {
-    return this.#lastRing.get(node) ?? null;
-  }
-
   /** The current view is settled, and every desired node is in the ring or given up. */
   get isWhole(): boolean {
     const view = this.view;
@@ -139,11 +127,6 @@ export class ClusterState {
   isListed(member: Member): boolean {
     const view = this.view;
     return view !== null && hasMember(view, member.id, member.incarnation);
-  }
-
-  /** Returns a test for whether the node is the primary of a placement in the view; null if it takes no new sessions. */
-  primaryTestFor(view: View, node: NodeId): ((placement: Uint8Array) => boolean) | null {
-    return this.#isBest === null ? null : primaryTestFor(this.#isBest, view, node);
   }
 
   welcome(welcome: Welcome): BalancerSettings {
@@ -168,7 +151,6 @@ export class ClusterState {
     };
     this.settings = settings;
     this.#rankKey = welcome.rankKey;
-    this.#isBest = createFirstRankTest(sipKey(welcome.rankKey));
     if (this.view !== null) this.#swap(this.view);
     this.#wake();
     return settings;
@@ -217,7 +199,6 @@ export class ClusterState {
     assert(this.#rankKey !== null, 'views come after the welcome');
     const isSuspect = (member: Member) => this.#suspects.has(formatAddress(member));
     this.table = planRoutes(view, createRank(sipKey(this.#rankKey)), isSuspect);
-    for (const node of view.ring) this.#lastRing.set(node, view);
   }
 
   #recordDeath(death: Death): void {

@@ -194,10 +194,10 @@ export type FromSupervisor =
   /** To a balancer or a holder: start this program with the listening sockets as its descriptors 3 and up. */
   | { readonly kind: 'spawn'; readonly sequence: number; readonly program: SpawnSpec }
   /**
-   * To a balancer: send a probe for a placement whose primary was `node`, report when it is served. With a `cookie`, only report where that
-   * leads. This is no message of its own, because a balancer of an earlier release would end at an unknown kind.
+   * To a balancer; answered by `probed`, which shows that it has every view that was sent before. With a `cookie`, the answer says where
+   * that leads. This is no message of its own, because a balancer of an earlier release would end at an unknown kind.
    */
-  | { readonly kind: 'probe'; readonly node?: NodeId; readonly cookie?: string; readonly sequence: number }
+  | { readonly kind: 'probe'; readonly cookie?: string; readonly sequence: number }
   /** To a worker, before a full stop: write last uses to the session log and pending changes to the repository; answered by `flushed`. */
   | { readonly kind: 'flush' }
   /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames, and hold back signals. */
@@ -212,14 +212,17 @@ export type FromSupervisor =
   | { readonly kind: 'instance'; readonly number: number }
   /** To a worker: its sockets were deleted and their folder has been made again; listen on new ones. */
   | { readonly kind: 'renew-sockets' }
-  /** To a worker with `awaitsRun`: run the app's code. */
-  | { readonly kind: 'run' }
+  /** To a worker with `awaitsRun`: run the app's code. `readsInstance`: whether that names NODE_APP_INSTANCE, if this is known. */
+  | { readonly kind: 'run'; readonly readsInstance?: boolean }
   /** To a worker: list its `count` largest sessions; answered by `heaviest`. */
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly count: number }
   /** To a worker: name a module of the app that has changed on disk since the worker started; answered by `changed-module`. */
   | { readonly kind: 'check-modules'; readonly sequence: number }
-  /** To a worker: show the session of this id or short hash; answered by `found`. */
-  | { readonly kind: 'find'; readonly sequence: number; readonly name: string }
+  /**
+   * To a worker: show the session of this id or short hash; answered by `found`. With `isProbe`, load the session as for a request, and say
+   * only whether it `isServed`. A worker of an earlier release would never answer a message of its own for that.
+   */
+  | { readonly kind: 'find'; readonly sequence: number; readonly name: string; readonly isProbe?: true }
   /** To a worker: create an empty session with this new id; answered by `created`. */
   | { readonly kind: 'create'; readonly sequence: number; readonly id: string }
   /**
@@ -352,7 +355,12 @@ export type ToSupervisor =
       readonly changes?: CodeChanges;
     }
   /** Null: it is not primary of such a session. */
-  | { readonly kind: 'found'; readonly sequence: number; readonly session: HeldSession | null }
+  | {
+      readonly kind: 'found';
+      readonly sequence: number;
+      readonly session: HeldSession | null;
+      readonly isServed?: boolean;
+    }
   /** False: the app does not use Limpet's own sessions, or the store has not taken the new one. */
   | { readonly kind: 'created'; readonly sequence: number; readonly isCreated: boolean }
   /** `unsaved`: sessions with changes that the repository did not take; 0 and null when there are none. */
@@ -363,7 +371,7 @@ export type ToSupervisor =
   | { readonly kind: 'cut'; readonly requests: number }
   /** `running`: requests that did not end in time, and go on beside those of the next worker. */
   | { readonly kind: 'standing-by'; readonly sequence: number; readonly running: number }
-  | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean; readonly pins?: readonly CookiePin[] }
+  | { readonly kind: 'probed'; readonly sequence: number; readonly pins?: readonly CookiePin[] }
   /** From a balancer: a user has followed a pin link, so move the user's sessions to its target. */
   | { readonly kind: 'put'; readonly family: SessionFamily; readonly to: PinTarget }
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }

@@ -44,6 +44,7 @@ function Report({ death }: { death: DeathReport }) {
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
+  const isCounted = successor !== 'buddies' || hosts.reduce((sum, [, count]) => sum + count, 0) === sessions;
   const steps: readonly (readonly [string, number | null])[] = [
     // Only a kill by the supervisor has a known start.
     ...(death.detectedMs === null ? [] : [['Death detected', death.detectedMs] as const]),
@@ -66,7 +67,7 @@ function Report({ death }: { death: DeathReport }) {
       <h2 id="story">
         {node} died
         {sessions !== null && sessions > 0 && lost === 0 && death.ownSessions === undefined
-          ? `, its ${countOf(sessions, 'session')} survived`
+          ? `, ${isCounted ? 'its' : 'about'} ${countOf(sessions, 'session')} survived`
           : ''}
       </h2>
       <p class="when">

@@ -55,6 +55,10 @@ function describeSessions({ node, sessions: all, took, lost, lostIsExact, succes
   const verb = (n: number, one: string, several: string): string => `${sessions(n)} ${n === 1 ? one : several}`;
   const losses = lost ? [`${lostIsExact ? '' : 'about '}${verb(lost, 'was', 'were')} lost`] : [];
   if (kept <= 0) return losses[0] ?? (successor === 'others' ? 'no session was lost' : 'it had no sessions');
+  // The takeover is under way, or a node has died with its count.
+  const isPartial = takers.reduce((sum, [, n]) => sum + n, 0) < kept;
+  if (isPartial && (successor === 'buddies' || takers.length > 0))
+    return [`other workers serve its users, who have about ${sessions(kept)}`, ...losses].join(', and ');
   if (takers.length === 0)
     return successor === 'others'
       ? `${verb(kept, 'stays', 'stay')} in the store`

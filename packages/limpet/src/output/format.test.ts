@@ -157,6 +157,11 @@ test('speaks of no buddy when the last node is killed, or the store has no sessi
   expect(formatKill({ ...alone, took: { n4: 1 } })[1]).toBe('  1 session moved to n4');
 });
 
+test.each([{}, { n1: 46 }])('does not pass the partial count %o off as the sessions of a dead node', (took) => {
+  const partly: DeathReport = { ...death, successor: 'buddies', sessions: 1_277, took, copiesAfterMs: null };
+  expect(formatKill(partly)[1]).toBe('  other workers serve its users, who have about 1,277 sessions');
+});
+
 test('prints times with a decimal below 10 ms, and in seconds from 10 s', () => {
   expect([0.44, 9, 9.96, 10.4, 9999, 12_345].map(ms)).toEqual([
     '0.4 ms',

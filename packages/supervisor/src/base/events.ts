@@ -24,13 +24,13 @@ export interface DeathReport {
   readonly at: number;
   /** The view without it. */
   readonly view: ViewNumber;
-  /** Sessions whose primary it was. If no node has taken them over, it is the worker's last report. */
+  /** Sessions whose primary it was. Until the takeover is complete, it is null or the worker's last report. */
   readonly sessions: number | null;
   /** Who serves its users next: its buddies, other nodes that have no session log, or, if none is in service, the next worker to start. */
   readonly successor?: 'buddies' | 'others' | 'next-worker';
   /** Where its app kept sessions that `sessions` does not count; absent if it had none. */
   readonly ownSessions?: Exclude<AppSessions['keptIn'], 'limpet'>;
-  /** How many of them each survivor took over. */
+  /** How many of them each survivor took over; empty until the takeover is complete. */
   readonly took: Readonly<Record<string, number>>;
   /** Sessions that ended with it; 0 where they have buddies. */
   readonly lost: number | null;
@@ -42,7 +42,7 @@ export interface DeathReport {
   readonly publishedMs: number;
   /** The disk's share of that: writing the view file. */
   readonly diskMs: number;
-  /** From the supervisor's signal, else from the proof, until a request for one of its users was served. */
+  /** From the supervisor's signal, else from the proof, until the balancers had the next view and a buddy could load its sessions. */
   readonly servedAfterMs: number | null;
   /** From the proof until the new primaries had written all its sessions to their own logs. */
   readonly copiesAfterMs: number | null;

@@ -3,7 +3,7 @@ import type { DeathReport } from '../base/events.ts';
 import { type Deferred, defer } from '../base/waiting.ts';
 import type { CurrentLog } from '../session-log/current-log.ts';
 
-/** How long the figures of a death are waited for before the report is given without the missing ones. */
+/** How long the command and the log wait for the figures of a death. The report in `status` also gets those that come later. */
 export const deathReportMs = 10_000;
 /** Reports kept for `status`. */
 const reportsMax = 20;
@@ -12,13 +12,16 @@ interface OpenReport {
   readonly draft: { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
   readonly provenAt: number;
   readonly reportedSessions: number | null;
-  /** Survivors that have not yet said what they took over. */
-  readonly awaited: Set<string>;
+  /** What each worker has said that it took over. The report gets these counts when all have come. */
+  readonly took: Record<string, number>;
+  /** Whether these counts will add up to all its sessions. */
+  isCountable: boolean;
   readonly final: Deferred<DeathReport>;
   readonly timer: NodeJS.Timeout;
   isProbing: boolean;
   isSettled: boolean;
   isReturnKnown: boolean;
+  isGiven: boolean;
 }
 
 /** What is known of a death in the turn that proves it. Times are on the monotonic clock. */
@@ -34,12 +37,15 @@ interface ProvenDeath {
   readonly hasBuddies: boolean;
   /** How many sessions the worker last reported. */
   readonly reportedSessions: number | null;
-  /** Whether a request for one of its users was served; null if none could be sent. */
+  /** Whether all those were in its own log, which is the one whose sessions the other workers count. */
+  readonly hadTakenOver: boolean;
+  /** Whether a buddy could serve one of its users; null if no node is left. */
   readonly probe: Promise<boolean> | null;
 }
 
 /** Collects the figures of each death from the workers and balancers. */
 export class DeathReports {
+  /** The reports that are not complete. */
   readonly #open = new Set<OpenReport>();
   readonly #recent: OpenReport['draft'][] = [];
 
@@ -48,7 +54,7 @@ export class DeathReports {
     return this.#recent.map((draft) => ({ ...draft }));
   }
 
-  /** `final` resolves when every figure is known, or will not be. */
+  /** `final` resolves when every figure is known, or after `deathReportMs`. */
   open(proven: ProvenDeath): { readonly report: DeathReport; readonly final: Promise<DeathReport> } {
     const { death, view, provenAt, signalAt, hasBuddies, probe } = proven;
     const open: OpenReport = {
@@ -73,12 +79,14 @@ export class DeathReports {
       },
       provenAt,
       reportedSessions: proven.reportedSessions,
-      awaited: new Set(hasBuddies ? view.ring : []),
+      took: {},
+      isCountable: proven.hadTakenOver,
       final: defer(),
-      timer: setTimeout(() => this.#finish(open), deathReportMs),
+      timer: setTimeout(() => this.#give(open), deathReportMs),
       isProbing: probe !== null,
       isSettled: !hasBuddies,
       isReturnKnown: false,
+      isGiven: false,
     };
     void probe?.then((isServed) => {
       if (!this.#open.has(open)) return;
@@ -89,30 +97,31 @@ export class DeathReports {
     this.#open.add(open);
     this.#recent.push(open.draft);
     if (this.#recent.length > reportsMax) this.#recent.shift();
+    for (const old of this.#open) if (old.isGiven && !this.#recent.includes(old.draft)) this.#open.delete(old);
     return { report: { ...open.draft }, final: open.final.promise };
   }
 
-  /** A worker has taken over all sessions that `view` gives it. Returns the reports for which it was the last one awaited. */
-  recordTakeover(node: string, { view, took = {} }: ToSupervisor & { readonly kind: 'done' }): readonly DeathReport[] {
-    return this.#unsettledIn(view).flatMap(({ draft, awaited }) => {
-      const count = took[`${draft.node}.${draft.incarnation}`] ?? 0;
-      const wasAwaited = awaited.delete(node);
-      // A worker that has started since takes over, too: after the death of all workers there is no other.
-      if (!wasAwaited && count === 0) return [];
-      draft.took = { ...draft.took, [node]: count };
-      draft.sessions = sumOf(Object.values(draft.took));
-      return wasAwaited && awaited.size === 0 ? [{ ...draft }] : [];
-    });
+  /** A worker has taken over all sessions that `view` gives it. */
+  recordTakeover(node: string, { view, took = {} }: ToSupervisor & { readonly kind: 'done' }): void {
+    for (const open of this.#unsettledIn(view)) {
+      const count = took[`${open.draft.node}.${open.draft.incarnation}`] ?? 0;
+      // The node's own next worker takes over, too: after the death of all workers there is no other.
+      if (count > 0 || node !== open.draft.node) open.took[node] = Math.max(count, open.took[node] ?? 0);
+    }
   }
 
-  /** Every member has taken over its sessions in this view. */
-  recordSettled(view: ViewNumber): void {
-    for (const open of this.#unsettledIn(view)) {
+  /** Every member has taken over its sessions in this view. Returns the reports whose buddies have thereby finished. */
+  recordSettled(view: ViewNumber): readonly DeathReport[] {
+    return this.#unsettledIn(view).flatMap((open) => {
+      const { draft, took, isCountable, reportedSessions } = open;
+      const counted = sumOf(Object.values(took)) + (draft.lost ?? 0);
       open.isSettled = true;
-      open.awaited.clear();
-      open.draft.copiesAfterMs = msSince(open.provenAt);
+      draft.took = took;
+      draft.sessions = isCountable ? counted : Math.max(counted, reportedSessions ?? 0);
+      draft.copiesAfterMs = msSince(open.provenAt);
       this.#finishIfComplete(open);
-    }
+      return draft.successor === 'buddies' ? [{ ...draft }] : [];
+    });
   }
 
   /** The node is in the ring again. */
@@ -125,26 +134,30 @@ export class DeathReports {
       open.draft.backAfterMs = msSince(open.provenAt);
       this.#finishIfComplete(open);
     }
-    // A report may have been given long before the return, and `status` still shows it.
+    // The report of a node that was kept down is complete before the return, and `status` still shows it.
     for (const draft of this.#recent) if (isBack(draft)) draft.backAfterMs = Date.now() - draft.at;
   }
 
-  /** The node has died too. If it `staysDown`, the report of its own death does not wait for its return. */
-  stopAwaiting(node: string, staysDown = false): void {
+  /** A further member has died, and with it its count of what it has taken over. */
+  recordLostCount(): void {
+    for (const open of this.#open) open.isCountable = false;
+  }
+
+  /** The node stays down, so the report of its death does not wait for its return. */
+  stopAwaiting(node: string): void {
     for (const open of this.#open) {
-      open.awaited.delete(node);
-      if (staysDown && open.draft.node === node) {
-        open.isReturnKnown = true;
-        // Nobody takes its sessions over meanwhile.
-        open.isSettled ||= open.draft.successor === 'next-worker';
-      }
+      if (open.draft.node !== node) continue;
+      open.isReturnKnown = true;
+      // Nobody takes its sessions over meanwhile.
+      open.isSettled ||= open.draft.successor === 'next-worker';
       this.#finishIfComplete(open);
     }
   }
 
   /** Finishes the open reports as they are, because the cluster is stopping. */
   close(): void {
-    for (const open of this.#open) this.#finish(open);
+    for (const open of this.#open) this.#give(open);
+    this.#open.clear();
   }
 
   #unsettledIn(view: ViewNumber): readonly OpenReport[] {
@@ -152,18 +165,18 @@ export class DeathReports {
   }
 
   #finishIfComplete(open: OpenReport): void {
-    if (open.awaited.size > 0 || open.isProbing || !open.isSettled || !open.isReturnKnown) return;
+    if (open.isProbing || !open.isSettled || !open.isReturnKnown) return;
     open.draft.complete = true;
-    this.#finish(open);
+    this.#open.delete(open);
+    this.#give(open);
   }
 
-  #finish(open: OpenReport): void {
-    const { draft, awaited, timer, final } = open;
-    const took = Object.values(draft.took);
-    this.#open.delete(open);
+  #give(open: OpenReport): void {
+    const { draft, timer, final, reportedSessions, isSettled } = open;
+    open.isGiven = true;
     clearTimeout(timer);
-    if (took.length > 0) draft.sessions = sumOf(took) + (draft.lost ?? 0);
-    else draft.sessions = awaited.size > 0 ? null : open.reportedSessions;
+    // The worker may have got its first sessions since its last report.
+    draft.sessions ??= isSettled ? reportedSessions : reportedSessions || null;
     final.resolve({ ...draft });
   }
 }

@@ -1,6 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration } from '@limpet/config';
-import { attempt, type Death, formatAddress, LimpetError, type Member, type NodeId, type View } from '@limpet/core';
+import {
+  attempt,
+  createFirstRankTest,
+  createRank,
+  type Death,
+  formatAddress,
+  LimpetError,
+  type Member,
+  type NodeId,
+  primaryOf,
+  sipKey,
+} from '@limpet/core';
+import { createSessionIdGenerator } from '@limpet/session-log';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
 import { within } from '../base/waiting.ts';
 import {
@@ -139,13 +151,13 @@ function failOver(cluster: ClusterContext, worker: WorkerProcess, observed: Obse
   cluster.health.step({ kind: 'died', death });
   if (cluster.state.settled) cluster.losses.markRestored();
   const published = findRemoval(cluster.operations.step({ kind: 'exited', worker: worker.state, death }));
-  cluster.deaths.stopAwaiting(death.node);
   cluster.losses.missingAtDead += worker.stats.unheld;
   // Without a new view it was no member yet.
   if (published === undefined) return;
+  cluster.deaths.recordLostCount();
   const report = openDeathReport(cluster, observed, worker, published, provenAt);
   if (cluster.phase !== 'stopping') cluster.emit({ kind: 'died', report });
-  if (worker.downMs > 0) cluster.deaths.stopAwaiting(death.node, true);
+  if (worker.downMs > 0) cluster.deaths.stopAwaiting(death.node);
 }
 
 /** Publishes this supervisor's first view, without the members that died while there was none. Returns a report for each. */
@@ -164,18 +176,21 @@ export function failOverUnsupervised(cluster: ClusterContext, members: readonly 
   return published === undefined ? [] : dead.map((one) => openDeathReport(cluster, one, null, published, provenAt));
 }
 
-/** The view that announces the deaths. */
-const findRemoval = (effects: readonly OperationEffect[]): View | undefined =>
-  effects.flatMap((effect) => (effect.kind === 'publish' && effect.deaths.length > 0 ? effect.view : []))[0];
+/** The view that announces the deaths, and the one before it. */
+type Removal = Extract<OperationEffect, { kind: 'publish' }>;
+
+const findRemoval = (effects: readonly OperationEffect[]): Removal | undefined =>
+  effects.find((effect): effect is Removal => effect.kind === 'publish' && effect.deaths.length > 0);
 
 /** Returns the report as far as it is known. The final one is an event. `worker` is null if no supervisor saw it die. */
 function openDeathReport(
   cluster: ClusterContext,
   { death, thrown, outOfMemory }: ObservedDeath,
   worker: WorkerProcess | null,
-  view: View,
+  removal: Removal,
   provenAt: number,
 ): DeathReport {
+  const { view } = removal;
   const { keptIn = 'limpet' } = worker?.stats.appSessions ?? {};
   const { report, final } = cluster.deaths.open({
     death,
@@ -185,7 +200,8 @@ function openDeathReport(
     signalAt: worker?.signalAt ?? null,
     hasBuddies: copiesOf(cluster.options) > 1,
     reportedSessions: worker?.stats.primary ?? null,
-    probe: sendProbe(cluster, death.node),
+    hadTakenOver: (worker?.stats.unadopted ?? 0) === 0,
+    probe: view.ring.length === 0 ? null : probeFailover(cluster, death.node, removal),
     facts: {
       pid: worker?.running.pid ?? null,
       error: thrown ?? outOfMemory,
@@ -199,11 +215,22 @@ function openDeathReport(
   return report;
 }
 
-/** Has a balancer send a request as a user of the dead node would, to measure the failover time. Resolves with whether it was served. */
-function sendProbe({ control, state }: ClusterContext, node: NodeId): Promise<boolean> | null {
-  const [balancer] = control.of('balancer');
-  if (balancer === undefined || state.ring.length === 0) return null;
-  return control.ask(balancer, { kind: 'probe', node }, deathReportMs).then((reply) => reply?.ok === true);
+/**
+ * Goes the way of a user of the dead node: every balancer has the new view, and then the buddy loads a session that was that node's. It
+ * uses the control links, because a request that the app has not handled makes V8 discard the compiled code of the worker's HTTP server.
+ */
+async function probeFailover(cluster: ClusterContext, node: NodeId, { before }: Removal): Promise<boolean> {
+  const { control, keys, state } = cluster;
+  const balancers = await Promise.all(
+    control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe' }, deathReportMs)),
+  );
+  if (before === null || state.view === null || balancers.every((reply) => reply === null)) return false;
+  const rankKey = sipKey(keys.rankKey);
+  const id = createSessionIdGenerator(node, createFirstRankTest(rankKey), keys.macKeys.map(sipKey), () => before)(null);
+  const buddy = primaryOf(createRank(rankKey), state.view, id);
+  const [worker] = buddy === null ? [] : control.of('app', buddy);
+  const reply = worker && (await control.ask(worker, { kind: 'find', name: id, isProbe: true }, deathReportMs));
+  return reply?.isServed === true;
 }
 
 function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnation }: Death): void {

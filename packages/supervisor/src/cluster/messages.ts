@@ -100,7 +100,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       return;
     case 'done':
       worker.done = message.view;
-      for (const report of cluster.deaths.recordTakeover(node, message)) cluster.timeline.promoted(report);
+      cluster.deaths.recordTakeover(node, message);
       cluster.operations.step({ kind: 'done', node, incarnation, view: message.view });
       return;
     case 'load':

@@ -63,7 +63,7 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
     case 'settled':
       cluster.environment.pace.markActive();
       cluster.views.settle(effect.view, effect.whole);
-      cluster.deaths.recordSettled(effect.view);
+      for (const report of cluster.deaths.recordSettled(effect.view)) cluster.timeline.promoted(report);
       cluster.moves.settled();
       break;
     case 'welcome':
@@ -76,7 +76,7 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
       workers.remove(effect.slot);
       break;
     case 'node-given-up':
-      cluster.deaths.stopAwaiting(effect.slot.id, true);
+      cluster.deaths.stopAwaiting(effect.slot.id);
       break;
     case 'all-failed': {
       const { reason } = effect;
@@ -140,9 +140,15 @@ function performOnWorker(
   const { workers, control } = cluster;
   const { running, incarnation } = worker;
   switch (effect.kind) {
-    case 'run':
-      control.send(running.entry, { kind: 'run' });
+    case 'run': {
+      // The worker for which this one has waited has just searched the same code.
+      const { slot, startedAt } = worker.state;
+      const first = workers.all.find(
+        (other) => other.slot.version.name === slot.version.name && (other.readyAt ?? 0) > startedAt,
+      );
+      control.send(running.entry, { kind: 'run', ...(first && { readsInstance: first.startInstance !== null }) });
       break;
+    }
     case 'instance':
       control.send(running.entry, { kind: 'instance', number: effect.number });
       break;

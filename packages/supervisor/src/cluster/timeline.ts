@@ -139,14 +139,18 @@ function describeView({ ring }: View): string {
   return `in service: ${ring.length > namesMax || ring.length === 0 ? `${ring.length} nodes` : ring.join(' ')}`;
 }
 
-function describePromotion({ node, sessions, took, ownSessions }: DeathReport): string {
+function describePromotion({ node, sessions, took, lost, ownSessions }: DeathReport): string {
   if (ownSessions !== undefined && !sessions) return `other nodes serve the users of ${node}`;
   const takers = Object.entries(took).filter(([, count]) => count > 0);
   const shares =
     takers.length > namesMax
       ? `${takers.length} nodes`
       : takers.map(([taker, count]) => (takers.length === 1 ? taker : `${taker} (${count})`)).join(', ');
-  return shares === '' ? `${node} had no sessions` : `${sessionsOf(sessions ?? 0)} of ${node} moved to ${shares}`;
+  const counted = takers.reduce((sum, [, count]) => sum + count, lost ?? 0);
+  if (!sessions) return `${node} had no sessions`;
+  if (shares === '' || counted < sessions)
+    return `other nodes serve the users of ${node}, which had about ${sessionsOf(sessions)}`;
+  return `${sessionsOf(sessions)} of ${node} moved to ${shares}`;
 }
 
 function describeRecovery(report: DeathReport): string {

@@ -75,7 +75,6 @@ export function workerLaunch(
       [runVariableName]: runVariable(environment, {
         ...who,
         flags: [...before, ...after],
-        compileCache: environment.run.compileCache,
         runDir: environment.run.path,
         ...(environment.options.watch && { loadedFiles: join(environment.run.loadedFiles, slot.id) }),
       }),
@@ -181,6 +180,7 @@ const runVariable = (environment: ProcessEnvironment, who: object): string =>
   JSON.stringify({
     ...who,
     sockets: environment.sockets,
+    compileCache: environment.run.compileCache,
     sessionLog: environment.sessionLogPath ?? undefined,
     release,
   });

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { planDescriptors } from '@limpet/transport';
 import { reasonOf } from '../base/files.ts';
 import { sendSignal, startTimeOf } from '../base/proc.ts';
 import { defer, within } from '../base/waiting.ts';
@@ -53,7 +54,7 @@ export class RunningChild {
   ): RunningChild | Promise<string> {
     let child: ChildProcess;
     try {
-      child = spawn(process.execPath, argv, { cwd, env, detached: true, stdio: ['ignore', logFd, logFd, ...fds] });
+      child = spawn(process.execPath, argv, { cwd, env, detached: true, stdio: planDescriptors(logFd, fds) });
     } catch (error) {
       // Node reports some spawn errors by an event, and throws others (no memory, an executable that is being replaced).
       return Promise.resolve(reasonOf(error));

@@ -1,8 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
 import { explainConnectFailure, type HealthCheck, upstreamOriginOf, upstreamSocketOf } from '@limpet/core';
-import { InputTimeout, isOutOfFiles, type TlsTrust } from '@limpet/transport';
+import { InputTimeout, isOutOfFiles, loadTls, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { isGoodStatus } from '../rules/address-health.ts';
 import type { Resolution } from '../rules/upstream-health.ts';
@@ -72,7 +71,7 @@ function connectTo({ url, address, trust }: CheckedUpstream, timeoutMs: number, 
     };
     const socket: Socket =
       protocol === 'https:'
-        ? connectTls({ ...to, ...trust, ...(isName && { servername: hostname }) }, connected)
+        ? loadTls().connect({ ...to, ...trust, ...(isName && { servername: hostname }) }, connected)
         : connect(to, connected);
     const timer = new InputTimeout(() => socket.destroy(connectTimeout), timeoutMs);
     socket.on('error', (error) => {

@@ -1,7 +1,9 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
-import { createSecureContext } from 'node:tls';
 import { type CertificateFiles, LimpetError } from '@limpet/core';
+
+/** Every process loads this file, and most never need Node's TLS, which is slow to load. */
+export const loadTls = (): typeof import('node:tls') => process.getBuiltinModule('node:tls');
 
 /** RFC 8996 deprecates older versions. */
 export const tlsVersionMin = 'TLSv1.2';
@@ -69,7 +71,7 @@ function loadPair(files: CertificateFiles): LoadedCertificate {
   });
   if (isLocked(key)) throw new LimpetError('LIMPET_TLS', { file: files.key, why: unlock });
   try {
-    createSecureContext({ cert, key });
+    loadTls().createSecureContext({ cert, key });
     return { pair: { cert, key }, leaf };
   } catch (error) {
     const why = `it is no key in PEM for the certificate ${files.cert}`;

@@ -1,8 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import tls from 'node:tls';
 import { LimpetError } from '@limpet/core';
-import { readTlsFile, tlsVersionMin } from './certificates.ts';
+import { loadTls, readTlsFile, tlsVersionMin } from './certificates.ts';
 
 /** How a connection to an https upstream is verified: options of `tls.connect`. */
 export interface TlsTrust {
@@ -38,8 +37,8 @@ export function trustOf({
 /** The CA certificates that Node trusts by default. The option `ca` replaces them, so they must be listed again. */
 function defaultAuthorities(): readonly string[] {
   // From Node 22.15 on. It includes those of --use-system-ca.
-  const { getCACertificates } = tls as { getCACertificates?: () => string[] };
-  return [...(getCACertificates?.() ?? tls.rootCertificates), ...extraAuthorities()];
+  const { getCACertificates } = loadTls() as { getCACertificates?: () => string[] };
+  return [...(getCACertificates?.() ?? loadTls().rootCertificates), ...extraAuthorities()];
 }
 
 function extraAuthorities(): readonly string[] {
@@ -53,12 +52,12 @@ function extraAuthorities(): readonly string[] {
 }
 
 /** Node's cipher list without RSA key exchange, which has no forward secrecy (RFC 9325 §4.1). */
-export const forwardSecretCiphers = (): string => `${tls.DEFAULT_CIPHERS}:!kRSA`;
+export const forwardSecretCiphers = (): string => `${loadTls().DEFAULT_CIPHERS}:!kRSA`;
 
 /** Whether OpenSSL finds at least one suite in the list. */
 export function isCipherList(ciphers: string): boolean {
   try {
-    tls.createSecureContext({ ciphers });
+    loadTls().createSecureContext({ ciphers });
     return ciphers !== '';
   } catch {
     return false;

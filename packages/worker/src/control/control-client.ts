@@ -12,6 +12,8 @@ import {
 import { InputTimeout, SupervisorLink, socketPath, welcomeMs } from '@limpet/transport';
 import type { WorkerIdentity } from './identity.ts';
 
+type RunMessage = Extract<FromSupervisor, { kind: 'run' }>;
+
 /** The worker's link to the supervisor. It reconnects for as long as the process lives. */
 export interface ControlClient {
   readonly welcome: Welcome;
@@ -21,7 +23,7 @@ export interface ControlClient {
   /** Calls the listener at every later welcome, because a restarted supervisor has not seen earlier messages. */
   onWelcome(listener: () => void): void;
   /** Resolves when the app's code may run. */
-  readonly mayRun: Promise<void>;
+  readonly mayRun: Promise<RunMessage>;
   /** Receives all messages except the handshake, `views`, `run` and `instance`. */
   onMessage(listener: (message: FromSupervisor) => void): void;
 }
@@ -35,13 +37,13 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, onOrphaned:
     const listeners: ((message: FromSupervisor) => void)[] = [];
     const welcomed: (() => void)[] = [];
     let isWelcomed = false;
-    let letRun: () => void = () => {};
-    const mayRun = new Promise<void>((allow) => {
+    let letRun: (message: RunMessage) => void = () => {};
+    const mayRun = new Promise<RunMessage>((allow) => {
       letRun = allow;
     });
     const onWelcome = (welcome: Welcome): void => {
       isWelcomed = true;
-      if (welcome.awaitsRun !== true) letRun();
+      if (welcome.awaitsRun !== true) letRun({ kind: 'run' });
       resolve({
         welcome,
         get connected() {
@@ -61,7 +63,7 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, onOrphaned:
       sockets: run.sockets,
       seen: () => views.current,
       onMessage(message) {
-        if (message.kind === 'run') letRun();
+        if (message.kind === 'run') letRun(message);
         else if (message.kind === 'instance') process.env.NODE_APP_INSTANCE = String(message.number);
         else if (message.kind === 'welcome') onWelcome(message as Welcome);
         else if (message.kind === 'views') views.apply(message.views, message.deaths);

@@ -1,6 +1,6 @@
-import { chmodSync, renameSync, rmSync } from 'node:fs';
+import { chmodSync, renameSync, unlinkSync } from 'node:fs';
 import { Server, type Socket } from 'node:net';
-import { formatAddress } from '@limpet/core';
+import { attempt, formatAddress } from '@limpet/core';
 import { readOpenFilesMax, socketPath, workerSocketPath } from '@limpet/transport';
 import type { WorkerIdentity } from '../control/identity.ts';
 
@@ -49,7 +49,7 @@ export class AppSocketPath {
 
   /** New connections fail; open ones continue. */
   shut(): void {
-    for (const path of [this.path, ...this.furtherPaths]) rmSync(path, { force: true });
+    for (const path of [this.path, ...this.furtherPaths]) attempt(() => unlinkSync(path), undefined);
   }
 }
 

@@ -70,6 +70,13 @@ export async function createEmptySession(engine: Engine, text: string): Promise<
   }
 }
 
+/** Waits for all that a request of this session would wait for. Rejects if this worker is not the session's primary. */
+export async function probeSession(engine: Engine, text: string): Promise<boolean> {
+  const id = engine.parse(text);
+  if (id !== null) await engine.findRequest(id, randomRequestId(), null);
+  return id !== null;
+}
+
 async function findHash(source: SessionSource, hash: string): Promise<SessionId | null> {
   let found: SessionId | null = null;
   await eachInSlices(

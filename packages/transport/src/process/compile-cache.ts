@@ -16,7 +16,7 @@ interface CompileCacheApi {
 const node = module as CompileCacheApi;
 
 /**
- * Lets a restarted worker load its modules without compiling them again. A cache that the operator has set with NODE_COMPILE_CACHE, or
+ * Lets a restarted worker or balancer load its modules without compiling them again. A cache that the operator has set with NODE_COMPILE_CACHE, or
  * disabled with NODE_DISABLE_COMPILE_CACHE, stays as it is.
  */
 export function enableCompileCache(folder: string | undefined): void {
@@ -33,9 +33,13 @@ export function enableCompileCache(folder: string | undefined): void {
   }
 }
 
-/** Node comes with compiled code for its own modules, which V8 refuses once a flag has changed. So those that requests use are loaded before. */
-export const loadBuiltins = (): Promise<unknown> =>
-  Promise.all([import('node:http'), import('node:crypto'), import('node:zlib'), import('node:async_hooks')]);
+/**
+ * Call before any flag of V8 changes. V8 would then refuse the compiled code that Node has for its own modules, and `compileEagerly` would
+ * compile all their functions. `names` are separated by blanks.
+ */
+export function loadBuiltins(names: string): void {
+  for (const name of names.split(' ')) process.getBuiltinModule(name);
+}
 
 /** V8 compiles a function at its first call, which would make the first users wait. The functions that `load` loads are compiled at once. */
 export async function compileEagerly<Loaded>(load: () => Promise<Loaded>): Promise<Loaded> {

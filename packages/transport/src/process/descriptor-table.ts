@@ -1,0 +1,33 @@
+import { closeSync } from 'node:fs';
+import { attempt } from '@limpet/core';
+import { readOpenFilesMax } from './resources.ts';
+
+/*
+ * Linux doubles a process's table of descriptors when it is full, and a process with threads stands still for about 10 ms each time
+ * (`expand_fdtable` in fs/file.c). That would happen in a stall, when hundreds of connections are opened. Between fork and exec a process
+ * has one thread, so a high descriptor that it inherits makes its table large without that pause.
+ */
+
+/** With this descriptor, the table has room for twice as many. */
+const highDescriptorMax = 2_048;
+/** Below this, the descriptor could be one that the process has opened itself. */
+const highDescriptorMin = 256;
+
+/** Null if the limit of open files is low, or unknown as on macOS. A child has the same limit as its parent. */
+function findHighDescriptor(): number | null {
+  const half = Math.floor(readOpenFilesMax() / 2);
+  return Number.isFinite(half) && half >= highDescriptorMin ? Math.min(half, highDescriptorMax) : null;
+}
+
+/** The `stdio` of a process of the cluster. It inherits `fds` as descriptors 3 and up, and calls `closeHighDescriptor` when it starts. */
+export function planDescriptors(logFd: number, fds: readonly number[]): ('ignore' | number)[] {
+  const used = ['ignore' as const, logFd, logFd, ...fds];
+  const high = findHighDescriptor();
+  return high === null ? used : [...used, ...Array<'ignore'>(high - used.length).fill('ignore'), logFd];
+}
+
+/** The table keeps its size. A process that an earlier release has started has no such descriptor. */
+export function closeHighDescriptor(): void {
+  const high = findHighDescriptor();
+  if (high !== null) attempt(() => closeSync(high), undefined);
+}
