@@ -30,6 +30,13 @@ import { eventOf } from '../support/full-stop.ts';
 
 type Cookies = Readonly<Record<string, string>>;
 
+interface StoredUsers {
+  readonly ada: Cookies;
+  readonly destroyed: Cookies;
+  /** A visitor who has made only one GET. */
+  readonly provisional?: Cookies;
+}
+
 type Stored = (...path: string[]) => string;
 
 const storedBy =
@@ -89,11 +96,12 @@ async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: stri
 }
 
 describe.each([
-  ['0.1.0', storedBy('ec1c2bc4')],
-  ['0.2.0', storedBy('41f231de/own')],
-])('the sessions that Limpet %s has stored', (_, stored) => {
+  ['0.1.0', storedBy('ec1c2bc4'), 7],
+  ['0.2.0', storedBy('41f231de/own'), 7],
+  ['0.6.0', storedBy('74a0382d/own'), 8],
+])('the sessions that Limpet %s has stored', (_, stored, sessions) => {
   async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
-    const users: { ada: Cookies; destroyed: Cookies; counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
+    const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
     const ada = clientOf(cluster, users.ada);
     expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
     // A sealed cookie stores no responses, and cannot be revoked.
@@ -107,13 +115,15 @@ describe.each([
       users.counters.map(async (one) => (await clientOf(cluster, one).post('/api/counter')).json().count),
     );
     expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
+    if (users.provisional)
+      expect((await clientOf(cluster, users.provisional).get('/long-poll?ms=0')).json().polls).toBe(2);
   }
 
   test.each(['saved', 'killed'])('opens from the log of a %s cluster', async (name) => {
     const folder = folderOf(stored, name);
     if (name === 'killed') restoreLog(stored, folder);
     const cluster = await startCluster({ folder, nodes: 2 });
-    expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 7, expired: 0, unverified: 0, missing: 0 });
+    expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions, expired: 0, unverified: 0, missing: 0 });
     await expectUsers(cluster, name);
   });
 
@@ -147,6 +157,7 @@ describe.each([
 describe.each([
   ['0.1.0', storedBy('6861805b')],
   ['0.2.0', storedBy('41f231de/adopted')],
+  ['0.6.0', storedBy('74a0382d/adopted')],
 ])('the adopted sessions that Limpet %s has stored', (_, stored) => {
   const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
 
@@ -160,7 +171,7 @@ describe.each([
       flags: name === 'redis' ? await restoreRedis(stored) : [],
     });
     if (name !== 'redis') expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ unverified: 0, missing: 0 });
-    const users = Object.entries<{ ada: Cookies; destroyed: Cookies }>(readJson(stored(name, 'cookies.json')));
+    const users = Object.entries<StoredUsers>(readJson(stored(name, 'cookies.json')));
     for (const [kind, cookies] of users) {
       const ada = clientOf(cluster, cookies.ada);
       const isFastify = kind.startsWith('fastify');
@@ -168,6 +179,8 @@ describe.each([
       expect([kind, (await ada.get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada', count: 2, ...more }]);
       if (isFastify) expect((await ada.get(`/${kind}/map`)).json()).toEqual({ size: 3, year: 1970 });
       expect((await ada.get(`/${kind}/count`)).json().count).toBe(3);
+      if (cookies.provisional)
+        expect((await clientOf(cluster, cookies.provisional).get(`/${kind}/count`)).json().count).toBe(2);
       await ada.get(`/${kind}/logout`);
       for (const ended of [cookies.ada, cookies.destroyed])
         expect((await clientOf(cluster, ended).get(`/${kind}/`)).json()).not.toHaveProperty('user');

@@ -25,6 +25,7 @@ const earlierReleases = {
   '0.3.0': '8793bb1c',
   '0.4.0': 'bbbc6b5e',
   '0.5.0': '9adb969d',
+  '0.6.0': '74a0382d',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */

@@ -153,6 +153,7 @@ describe.each([
   ['0.2.0', 'second', 8110],
   ['0.3.0', 'third', 8120],
   ['0.4.0', 'fourth', 8140],
+  ['0.6.0', 'sixth', 8190],
 ])('a service with --git that %s has installed', (version, name, port) => {
   const app = appAt(host, `/srv/${name}`, port);
 
