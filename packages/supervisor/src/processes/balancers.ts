@@ -96,7 +96,9 @@ export class Balancers {
     slot.incarnation = this.#environment.table.nextIncarnation(slot.name);
     slot.restarts.countStart(performance.now());
     const { name, incarnation, output } = slot;
-    const started = await this.#port.start(balancerLaunch(this.#environment, 'balancer', name, incarnation, output.fd));
+    const started = await this.#port.start(
+      balancerLaunch(this.#environment, 'balancer', name, incarnation, output.lend()),
+    );
     if (typeof started === 'string') this.#restart(slot, started);
     else this.#attach(slot, started);
   }

@@ -127,7 +127,7 @@ export class PublicPort {
     this.#isHolderStarting = true;
     this.#output ??= this.#environment.openOutput(holderName, (line) => warn(`${holderName}: ${line}`));
     const incarnation = table.nextIncarnation(holderName);
-    const spec = balancerLaunch(this.#environment, 'holder', holderName, incarnation, this.#output.fd);
+    const spec = balancerLaunch(this.#environment, 'holder', holderName, incarnation, this.#output.lend());
     const started = await this.#track(this.#startElsewhere(spec));
     this.#isHolderStarting = false;
     if (started instanceof RunningChild) return this.attachHolder(started);

@@ -110,7 +110,7 @@ export class Workers {
   /** A promise gives the reason why no process was started. */
   #spawn(worker: WorkerState, version: AppVersion): RunningChild | Promise<string> {
     try {
-      const spec = workerLaunch(this.#environment, worker, this.add(worker.slot).fd, version, this.#publicPort);
+      const spec = workerLaunch(this.#environment, worker, this.add(worker.slot).lend(), version, this.#publicPort);
       return RunningChild.launch(this.#environment, spec);
     } catch (error) {
       return Promise.resolve(reasonOf(error));

@@ -5,7 +5,9 @@ import {
   existsSync,
   fstatSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
+  readlinkSync,
   renameSync,
   rmSync,
   statSync,
@@ -14,6 +16,8 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { attempt } from '@limpet/core';
+import { platform } from '@limpet/transport';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sendSignal } from '../base/proc.ts';
 import { StartOutput } from '../processes/start-output.ts';
@@ -82,7 +86,7 @@ describe('output', () => {
     appendFileSync(path, 'one\n');
     follower.remove(former);
     follower.remove(former);
-    expect(() => fstatSync(former.fd)).toThrow('EBADF');
+    expect(() => fstatSync(former.lend())).toThrow('EBADF');
     follower.add(new OutputFile(path, (line) => lines.push(line)));
     appendFileSync(path, 'two\n');
     await vi.waitFor(() => expect(lines).toEqual(['one', 'two']));
@@ -94,12 +98,12 @@ describe('output', () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
     const file = new OutputFile(path, (line) => lines.push(line));
-    const writer = file.fd;
+    const writer = file.lend();
     writeSync(writer, 'one\n');
     rmSync(path);
     file.renew();
     writeSync(writer, 'two\n');
-    writeSync(file.fd, 'three\n');
+    writeSync(file.lend(), 'three\n');
     file.finish();
     file.close();
     expect([...lines].sort()).toEqual(['one', 'three', 'two']);
@@ -110,7 +114,7 @@ describe('output', () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
     const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1_000 });
-    const writer = file.fd;
+    const writer = file.lend();
     rmSync(path);
     file.renew();
     writeSync(writer, `${'x'.repeat(1_000)}\n`);
@@ -146,7 +150,11 @@ describe('output', () => {
     const file = new OutputFile(path, (line) => lines.push(line), { writers: () => [writer.pid ?? Number.NaN] });
     const count = (name: string): string => `i=0; until [ -e end ]; do echo ${name} $i; i=$((i+1)); done`;
     const script = `(${count('child')}) & ${count('parent')}; wait`;
-    const writer = spawn('sh', ['-c', script], { cwd: folder, detached: true, stdio: ['ignore', file.fd, file.fd] });
+    const writer = spawn('sh', ['-c', script], {
+      cwd: folder,
+      detached: true,
+      stdio: ['ignore', file.lend(), file.lend()],
+    });
     onTestFinished(() => sendSignal(-(writer.pid ?? Number.NaN), 'SIGKILL'));
     const beginsWith = (name: string): boolean => readFileSync(path, 'utf8').includes(`${name} 0\n`);
     await expect.poll(() => beginsWith('child') && beginsWith('parent') && statSync(path).size > 65_536).toBe(true);
@@ -215,7 +223,7 @@ describe('output', () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
     const file = new OutputFile(path, (line) => lines.push(line));
-    const writer = file.fd;
+    const writer = file.lend();
     writeSync(writer, 'old\n');
     renameSync(path, `${path}.1`);
     writeFileSync(path, '');
@@ -226,6 +234,28 @@ describe('output', () => {
     expect(lines).toEqual(['old', 'new']);
     expect([`${path}.1`, path].map((one) => readFileSync(one, 'utf8'))).toEqual(['old\n', 'new\n']);
   });
+
+  test.runIf(platform.hasProc)(
+    'holds only the rotated files that have a writer, and frees their room when they are deleted',
+    () => {
+      const path = join(folder, 'n1.log');
+      const lines: string[] = [];
+      const file = new OutputFile(path, (line) => lines.push(line));
+      onTestFinished(() => file.close());
+      const writers: number[] = [];
+      for (let day = 0; day < 6; day++) {
+        if (day === 0 || day === 3) writers.push(file.lend());
+        for (const writer of writers) writeSync(writer, `${day}\n`);
+        renameSync(path, `${path}.1`);
+        file.renew();
+        file.readNew();
+      }
+      const open = readdirSync('/proc/self/fd').map((fd) => attempt(() => readlinkSync(`/proc/self/fd/${fd}`), ''));
+      expect(open.filter((name) => name.startsWith(`${path}.1`))).toHaveLength(writers.length);
+      expect(writers.map((fd) => readFileSync(`/proc/self/fd/${fd}`, 'utf8'))).toEqual(['2\n3\n4\n5\n', '5\n']);
+      expect(lines.join('')).toBe('012334455');
+    },
+  );
 
   test('says once that output is lost on a full volume', () => {
     const path = join(folder, 'n1.log');

@@ -44,12 +44,12 @@ interface FormerFile {
   readonly fd: number;
   readonly lines: LineReader;
   /** The lines up to here are in no other file. */
-  readonly keptBytes: number;
+  keptBytes: number;
 }
 
 /** The output file of one node or balancer. Its processes write it, and the supervisor tails it. */
 export class OutputFile {
-  fd: number;
+  #fd: number;
   readonly path: string;
   readonly #onLine: (line: string) => void;
   #lines: LineReader;
@@ -61,6 +61,8 @@ export class OutputFile {
   readonly #times: OutputTimeIndex;
   /** At the last poll. */
   #size: number;
+  /** Whether a process may have this very file open. At first, that may be one which an earlier supervisor has started. */
+  #isLent = true;
   #isRotating = false;
   #isClosed = false;
   #wasFull = false;
@@ -75,27 +77,36 @@ export class OutputFile {
     this.#onLine = onLine;
     this.#bytesMax = bytesMax;
     this.#writers = writers;
-    this.fd = openSync(path, 'a+', 0o600);
-    this.#size = fstatSync(this.fd).size;
-    this.#lines = new LineReader(this.fd, this.#size, onLine);
+    this.#fd = openSync(path, 'a+', 0o600);
+    this.#size = fstatSync(this.#fd).size;
+    this.#lines = new LineReader(this.#fd, this.#size, onLine);
     this.#times = new OutputTimeIndex(path);
     this.#recordTime();
   }
 
   #recordTime(): void {
-    this.#times.record(fstatSync(this.fd));
+    this.#times.record(fstatSync(this.#fd));
+  }
+
+  /** The descriptor for a new process. It stays open after `renew`, because the process cannot be given another. */
+  lend(): number {
+    this.#isLent = true;
+    return this.#fd;
   }
 
   /** Opens the path again if the file was moved or deleted. */
   renew(): void {
-    const { ino, nlink } = fstatSync(this.fd);
+    const { ino, nlink } = fstatSync(this.#fd);
     if (statSync(this.path, { throwIfNoEntry: false })?.ino === ino) return;
     const fd = openSync(this.path, 'a+', 0o600);
-    if (nlink > 0 || this.#copy !== null) this.#read(all);
-    const lines = new LineReader(this.fd, this.#lines.position, (line) => writeLog(this.fd, `${line}\n`));
-    this.#former = [...this.#former, { fd: this.fd, lines, keptBytes: nlink === 0 ? 0 : lines.position }];
+    if (nlink > 0 || this.#copy !== null || !this.#isLent) this.#read(all);
+    if (this.#isLent) {
+      const lines = new LineReader(this.#fd, this.#lines.position, (line) => writeLog(this.#fd, `${line}\n`));
+      this.#former = [...this.#former, { fd: this.#fd, lines, keptBytes: lines.position }];
+    } else closeSync(this.#fd);
+    this.#isLent = false;
     this.#lines.finish();
-    this.fd = fd;
+    this.#fd = fd;
     this.#lines = new LineReader(fd, fstatSync(fd).size, this.#onLine);
     this.#recordTime();
   }
@@ -110,7 +121,7 @@ export class OutputFile {
   }
 
   get #unreadBytes(): number {
-    return (this.#copy === null ? 0 : fstatSync(this.#copy).size) + fstatSync(this.fd).size - this.#lines.position;
+    return (this.#copy === null ? 0 : fstatSync(this.#copy).size) + fstatSync(this.#fd).size - this.#lines.position;
   }
 
   /** Call before the next copy replaces this one. */
@@ -131,15 +142,9 @@ export class OutputFile {
   /** Emits new lines, reading at most `bytes`, and returns whether more wait. `roomBytes`: this file's part of the free room of its volume. */
   readNew(roomBytes = Number.POSITIVE_INFINITY, bytes = readBytesMax): boolean {
     const bytesMax = Math.min(this.#bytesMax, Math.max(fileBytesMin, roomShare * roomBytes));
-    for (const { fd, lines, keptBytes } of this.#former) {
-      lines.read(all);
-      // Otherwise the file would grow until its writer ends.
-      if (lines.position - keptBytes < bytesMax) continue;
-      this.#truncate(fd, keptBytes, () => lines.read(all));
-      lines.position = keptBytes;
-    }
+    for (const former of this.#former) this.#copyLines(former, bytesMax);
     this.#read(bytes);
-    const { size } = fstatSync(this.fd);
+    const { size } = fstatSync(this.#fd);
     const hasGrown = size !== this.#size;
     this.#size = size;
     if (hasGrown) this.#recordTime();
@@ -149,6 +154,16 @@ export class OutputFile {
       this.#onLine(`limpet: the volume of ${this.path} is full: output is lost until there is room`);
     this.#wasFull = roomBytes === 0 && (this.#wasFull || hasGrown);
     return this.#copy !== null || this.#lines.position < size;
+  }
+
+  /** Also truncates the former file, which would otherwise grow until its writer ends, even after logrotate has deleted it. */
+  #copyLines(former: FormerFile, bytesMax: number): void {
+    const { fd, lines } = former;
+    lines.read(all);
+    if (former.keptBytes > 0 && fstatSync(fd).nlink === 0) former.keptBytes = 0;
+    else if (lines.position - former.keptBytes < bytesMax) return;
+    this.#truncate(fd, former.keptBytes, () => lines.read(all));
+    lines.position = former.keptBytes;
   }
 
   /** Call when the writer has died: emits the rest, including an unfinished last line. More than `bytesMax` is left to later reads. */
@@ -169,21 +184,22 @@ export class OutputFile {
   close(): void {
     this.#isClosed = true;
     if (this.#copy !== null) this.#closeCopy(this.#copy);
-    for (const { fd } of [this, ...this.#former]) closeSync(fd);
+    closeSync(this.#fd);
+    for (const { fd } of this.#former) closeSync(fd);
   }
 
   /** Rotates by copy and truncate, because the writers keep the file open. They append, so they continue at its start. */
   #rotate(): void {
     if (this.#isRotating) return;
     this.#isRotating = true;
-    const [fd, copyPath] = [this.fd, `${this.path}.1`];
+    const [fd, lines, copyPath] = [this.#fd, this.#lines, `${this.path}.1`];
     if (this.#copy !== null) this.#closeCopy(this.#copy);
     // A former file may have been moved to this name, and must not be written to.
     attempt(() => rmSync(copyPath, { force: true }), undefined);
     copyFile(this.path, copyPath, (error) => {
       this.#isRotating = false;
       // The descriptor may be another file's by now.
-      if (this.#isClosed || fd !== this.fd) return;
+      if (this.#isClosed || lines !== this.#lines) return;
       try {
         // New output matters more than a part of the old.
         if (error !== null) rmSync(copyPath, { force: true });
