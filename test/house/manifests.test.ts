@@ -33,6 +33,10 @@ describe('the manifest of the package', () => {
     ]);
   });
 
+  test('accepts every version of its peers, because npm refuses an install even for an optional one', () => {
+    expect(new Set(Object.values(published.peerDependencies ?? {}))).toEqual(new Set(['*']));
+  });
+
   test('has the dependencies of the workspaces, in the same versions', () => {
     const needed = new Map<string, string>();
     const visit = ({ dependencies = {} }: Manifest): void => {

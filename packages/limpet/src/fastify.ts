@@ -32,9 +32,9 @@ export const limpetSession: FastifyPluginCallback<SessionOptions> = (app, option
   done();
 };
 
-// Like fastify-plugin, these symbols make the hook apply to the whole app.
+// Like fastify-plugin, these symbols make the hook apply to the whole app, and have Fastify check its version.
 Object.assign(limpetSession, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: 'limpet',
-  [Symbol.for('plugin-meta')]: { name: 'limpet', fastify: '5.x' },
+  [Symbol.for('plugin-meta')]: { name: 'limpet', fastify: '4.x || 5.x' },
 });

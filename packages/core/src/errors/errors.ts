@@ -55,6 +55,12 @@ const frameworkTable = {
     status: 401,
     text: 'the client of this connection has no session, or its session has ended: load a page that creates one, then reconnect',
   },
+  LIMPET_OLD_SOCKET_IO: {
+    fault: 'app',
+    retryable: false,
+    status: null,
+    text: 'limpet/socket.io needs socket.io 4.6 or later, with socket.io-adapter 2.5.4 or later: run npm install socket.io@4, and then npm update socket.io socket.io-adapter',
+  },
   LIMPET_HONO_SERVER: {
     fault: 'app',
     retryable: false,

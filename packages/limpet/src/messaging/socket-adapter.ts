@@ -1,20 +1,18 @@
 import { inspect } from 'node:util';
 import { serialize } from 'node:v8';
+import { LimpetError } from '@limpet/core';
 import type { PeerLinks, Peers } from '@limpet/session';
-import {
-  Adapter,
-  type BroadcastOptions,
-  ClusterAdapter,
-  type ClusterMessage,
-  type ClusterResponse,
-  MessageType,
-  type Session,
-} from 'socket.io-adapter';
+import type { BroadcastOptions, ClusterMessage, ClusterResponse, Session } from 'socket.io-adapter';
+import * as library from 'socket.io-adapter';
 import { asSent } from './as-sent.ts';
 import type { Stamp, StoredEvent } from './event-history.ts';
 import { eventPacket, type ServerSocket, SocketReplicator } from './socket-replicator.ts';
 
-type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>;
+// With an older version, a named import would fail with a SyntaxError that names no remedy.
+const { Adapter, ClusterAdapter, MessageType } = library;
+if (ClusterAdapter === undefined || MessageType === undefined) throw new LimpetError('LIMPET_OLD_SOCKET_IO');
+
+type Broadcast = Extract<ClusterMessage, { type: library.MessageType.BROADCAST }>;
 
 type AdapterMessage =
   /** `place`: only on a broadcast that is replayed to clients that recover. */
@@ -70,7 +68,7 @@ const channelsByTopic = shared[key];
 const channels = new WeakMap<SocketServer, ServerChannel>();
 
 /** The adapter class, for any number of socket.io servers. */
-export const adapterOver = (peers: Peers | null): (new (namespace: NamespaceLike) => ClusterAdapter) =>
+export const adapterOver = (peers: Peers | null): (new (namespace: NamespaceLike) => library.ClusterAdapter) =>
   class extends PeerAdapter {
     constructor(namespace: NamespaceLike) {
       const server: SocketServer = Reflect.get(namespace, 'server');
@@ -433,7 +431,7 @@ class PeerAdapter extends ClusterAdapter {
     return Promise.resolve(Adapter.prototype.disconnectSockets.call(this, options, close));
   }
 
-  #publishChange(type: MessageType, options: BroadcastOptions, change: object): void {
+  #publishChange(type: library.MessageType, options: BroadcastOptions, change: object): void {
     const data = { opts: encodeOptions(options), ...change };
     if (!options.flags?.local)
       this.#channel.publish({ uid: this.uid, nsp: this.nsp.name, type, data } as ClusterMessage);
