@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get, type IncomingMessage, request } from 'node:http';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
@@ -168,25 +169,28 @@ describe('a restart of the only node', () => {
     expect(cluster.output()).toContain('has got its signal');
   });
 
-  /** Listens for the signal as signal-exit does, which many packages load. */
-  const raising = `process.__signal_exit_emitter__ = { count: 1 };
-    process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'));`;
+  const { resolve } = createRequire(import.meta.url);
+  /** Many packages load signal-exit, which listens for the signals only to raise them again. */
+  const signalExit = {
+    3: `import onExit from ${JSON.stringify(resolve('signal-exit3'))}; onExit(() => {});`,
+    4: `import { onExit } from ${JSON.stringify(resolve('signal-exit'))}; onExit(() => {});`,
+  };
+  const atExit = `const save = () => {}; process.on('exit', () => writeFileSync('saved-' + process.pid, text));`;
+  const throttled = `let timer, savedAt = -1000;
+    const write = () => { writeFileSync('saved-' + process.pid, text); savedAt = performance.now(); };
+    const save = () => { clearTimeout(timer); timer = setTimeout(write, savedAt + 1000 - performance.now()); };`;
 
   test.each([
-    ['at its exit', `const save = () => {}; process.on('exit', () => writeFileSync('saved-' + process.pid, text));`],
-    [
-      'at most once a second',
-      `let timer, savedAt = -1000;
-      const write = () => { writeFileSync('saved-' + process.pid, text); savedAt = performance.now(); };
-      const save = () => { clearTimeout(timer); timer = setTimeout(write, savedAt + 1000 - performance.now()); };`,
-    ],
-  ])('keeps the last edit of an app that saves %s', async (_, saving) => {
+    ['at its exit', 4, atExit],
+    ['at most once a second', 3, throttled],
+    ['at most once a second', 4, throttled],
+  ] as const)('keeps the last edit of an app that saves %s, beside signal-exit %i', async (_, major, saving) => {
     const folder = temporaryFolder();
     const editing = `import { writeFileSync } from 'node:fs';
       import { createServer } from 'node:http';
       let text = '';
       createServer((req, res) => res.end(String(process.pid), save((text = req.url)))).listen(process.env.PORT);`;
-    writeFileSync(join(folder, 'app.mjs'), saving + editing + raising);
+    writeFileSync(join(folder, 'app.mjs'), saving + editing + signalExit[major]);
     const cluster = await startCluster({ app: 'app.mjs', folder, nodes: 1 });
     const { body: pid } = await fetchOnce(`${cluster.url}/0`);
     const restart = operate(cluster, 'restart', 'n1');
@@ -223,4 +227,12 @@ test('sends no request to the only worker while it exits, where a large one woul
   const { status, body } = await during;
   expect([status, body === before.body]).toEqual([200, false]);
   await restart;
+});
+
+test('says that the supervisor is suspended, as after Ctrl-Z, and stops it all the same', async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  process.kill(JSON.parse(readFileSync(join(cluster.runDir, 'cluster.json'), 'utf8')).pid, 'SIGSTOP');
+  expect((await runLimpet(['status', '--run-dir', cluster.runDir])).stderr).toContain('It is suspended');
+  expect(await runLimpet(['stop', '--run-dir', cluster.runDir])).toMatchObject({ code: 0, stdout: 'stopped\n' });
+  expect(await cluster.ended()).toBe(0);
 });

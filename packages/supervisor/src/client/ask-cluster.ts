@@ -10,7 +10,7 @@ import {
 import { dial, type LinkHandlers, platform, socketPath } from '@limpet/transport';
 import { badCommand } from '../base/events.ts';
 import { bytesIn } from '../base/files.ts';
-import { isAlive, isSupervised } from '../base/proc.ts';
+import { isAlive, isStopped, isSupervised, sendSignal } from '../base/proc.ts';
 import { defer, pollUntil } from '../base/waiting.ts';
 import type { Query, QueryBody, QueryResult } from '../cluster/queries.ts';
 import { findOrphans } from '../run-directory/find-orphans.ts';
@@ -55,6 +55,9 @@ export async function askCluster<Q extends Query>(
     const isHidden = cluster !== null && findOrphans(run).living.length === 0 && (await isUsedElsewhere(run));
     throw isHidden ? inUseError(run) : unsupervised(run, cluster);
   }
+  // After Ctrl-Z the supervisor is suspended, and could not stop the cluster.
+  if (question === 'stop' && cluster.startTime !== null && (await isStopped(cluster.pid)))
+    sendSignal(cluster.pid, 'SIGCONT');
   // A command of the same process (a test, an embedding program) does not wait for its own end.
   const isGone = (): boolean => cluster.pid === process.pid || !isAlive(cluster.pid, cluster.startTime);
   if (question === 'stop' && cluster.startTime !== null && findOtherRelease(cluster.release) !== null) {
@@ -65,7 +68,7 @@ export async function askCluster<Q extends Query>(
     throw new LimpetError('LIMPET_DEADLINE', { ms: stopMs, what: 'the supervisor did not end' });
   }
   assertCompatible(run);
-  const answer = await askOver(socketPath(cluster.sockets, 'control'), question, body, run).catch((error) => {
+  const answer = await askOver(cluster, question, body, run).catch((error) => {
     // The supervisor may have died during the query.
     throw isSupervised(cluster) ? error : unsupervised(run, cluster);
   });
@@ -93,7 +96,12 @@ function unsupervised(run: RunDirectory, cluster: ClusterFile | null): LimpetErr
   return new LimpetError('LIMPET_UNSUPERVISED', { dir: run.path, names: namesOf(left), takeover });
 }
 
-async function askOver(path: string, question: Query, body: unknown, run: RunDirectory): Promise<unknown> {
+async function askOver(
+  { sockets, pid }: ClusterFile,
+  question: Query,
+  body: unknown,
+  run: RunDirectory,
+): Promise<unknown> {
   const isStop = question === 'stop';
   const ms = isStop ? stopMs + (readStopMs(run.options) ?? 0) : (answerMs[question] ?? usualMs);
   const answer = defer<unknown>();
@@ -115,12 +123,16 @@ async function askOver(path: string, question: Query, body: unknown, run: RunDir
     },
     close: () => answer.reject(new LimpetError('LIMPET_NO_CLUSTER', { dir: run.path })),
   };
-  const link = dial<FromSupervisor, ToSupervisor>(path, handlers, { redial: false });
+  const link = dial<FromSupervisor, ToSupervisor>(socketPath(sockets, 'control'), handlers, { redial: false });
   const savedBytes = (): number => (isStop ? bytesIn(run.saved) : 0);
   let isOver = false;
-  void pollUntil(() => isOver, ms, savedBytes).then(() =>
-    answer.reject(new LimpetError('LIMPET_DEADLINE', { ms, what: `the supervisor did not answer ${question}` })),
-  );
+  void pollUntil(() => isOver, ms, savedBytes).then(async () => {
+    if (isOver) return;
+    const why = (await isStopped(pid))
+      ? `. It is suspended, as after Ctrl-Z: run fg in its terminal, or kill -CONT ${pid}`
+      : '';
+    answer.reject(new LimpetError('LIMPET_DEADLINE', { ms, what: `the supervisor did not answer ${question}${why}` }));
+  });
   return answer.promise.finally(() => {
     isOver = true;
     link.close();

@@ -21,7 +21,7 @@ const ignore = (): void => {};
 function countSignalExit(): number {
   const emitters = [
     Reflect.get(process, '__signal_exit_emitter__'),
-    Reflect.get(globalThis, Symbol.for('signal-exit: emitter')),
+    Reflect.get(globalThis, Symbol.for('signal-exit emitter')),
   ];
   return emitters.reduce((sum: number, emitter) => sum + (Number(emitter?.count) || 0), 0);
 }
