@@ -65,6 +65,7 @@ describe('the trial of a deploy on one node', () => {
       'routes.mjs': "export const word = 'old';",
     });
     await site.expectRefusal({ 'routes.mjs': 'export const word = (;' }, /SyntaxError: routes\.mjs: /);
+    await site.expectRefusal({ 'routes.mjs': "import 'absent';" }, /routes\.mjs: Cannot find package 'absent'/);
     const failsInTrial = "if (process.env.LIMPET_TRIAL_CHANGES) process.exit(1); export const word = 'new';";
     await site.expectPass({ 'routes.mjs': failsInTrial }, 'started another process or a thread');
   });
@@ -106,9 +107,23 @@ describe('the trial of a deploy on one node', () => {
     await site.expectPass({ 'routes.ts': routes('new') }, 'listened, after Limpet had compiled 1 file');
   });
 
-  test('leaves out an unfinished file that only a comment requires', async () => {
+  test('refuses a package that is not installed, unless production can do without it', async () => {
+    const site = await startSite('app.js', {
+      'app.js': `require('pino')${logger} const { word } = require('./routes'); ${serve}`,
+      'routes.js': "exports.word = 'old';",
+    });
+    await site.expectRefusal({ 'routes.js': "require('absent');" }, /Error: routes\.js: Cannot find module 'absent'/);
+    const routes = `// require('./draft');
+      if (process.env.IS_DEVELOPMENT) require('./draft');
+      try { require('absent'); } catch {}
+      exports.word = 'new';`;
+    await site.expectPass({ 'routes.js': routes, 'draft.js': 'function (' }, 'started another process');
+  });
+
+  test("takes no alias of the app's own for a missing package", async () => {
+    const app = `require('pino')${logger} process.env.NODE_PATH = __dirname; require('module')._initPaths();
+      const { word } = require('routes'); ${serve}`;
     const site = await startSite('app.js', { 'app.js': `const word = 'old'; ${serve}` });
-    const changed = { 'app.js': `// require('./draft');\nconst word = 'new'; ${serve}`, 'draft.js': 'function (' };
-    await site.expectPass(changed, 'listened, after Limpet had compiled 1 file');
+    await site.expectPass({ 'app.js': app, 'routes.js': "exports.word = 'new';" }, 'started another process');
   });
 });

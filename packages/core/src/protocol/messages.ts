@@ -117,8 +117,8 @@ export interface Death {
 export interface CodeChanges {
   /** Those that it has loaded, except its entry file and the files of packages. */
   readonly files: readonly string[];
-  /** Its start, in milliseconds since the epoch. */
-  readonly sinceMs: number;
+  /** A digest of the way in which its `require` finds packages. Absent up to release 0.6.0. */
+  readonly resolver?: string;
   /** By extension: a digest of the function with which its `require` loads such a file. */
   readonly hooks: Readonly<Record<string, string>>;
 }

@@ -39,7 +39,7 @@ export interface AppProgram {
   readonly env?: Readonly<Record<string, string>>;
   /** Replaces the app's working directory from the configuration. */
   readonly cwd?: string;
-  /** Read at each start of a worker, so that their secrets are not stored. */
+  /** Only their paths are stored, because they contain secrets. */
   readonly envFiles?: readonly string[];
   readonly release?: ReleaseLink;
 }

@@ -80,7 +80,7 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
       break;
     case 'all-failed': {
       const { reason } = effect;
-      cluster.emit({ kind: 'all-failed', reason });
+      cluster.emit(effect);
       const app = cluster.options.app?.file ?? '';
       cluster.serving.reject(new LimpetError('LIMPET_ALL_NODES_FAILED', { app, reason }));
       break;
@@ -109,6 +109,7 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
     case 'version-removed':
       cluster.versionTotals.forget(effect.name);
       cluster.judge.forget(effect.name);
+      forgetVariables(cluster, effect.name);
       break;
     case 'app-applied':
       markAppApplied(cluster);
@@ -248,11 +249,24 @@ function markAppApplied(cluster: ClusterContext): void {
   writeOptions(run.options, cluster.inEffect, warn);
 }
 
+/** After a rollback the old values of `--env-file` are in effect again, so a reload has to compare the file with those. */
+function forgetVariables(cluster: ClusterContext, removed: string): void {
+  const { environment, desired, inEffect, run, warn } = cluster;
+  environment.variables.forget(removed);
+  const digest = environment.variables.digestOf(desired.main.name);
+  if (digest === undefined || digest === inEffect.environment || desired.now.rollout !== null) return;
+  cluster.inEffect = { ...inEffect, environment: digest };
+  writeOptions(run.options, cluster.inEffect, warn);
+}
+
 /** Restarts a node, or with `null` all, from the release to which the app's link points now. `drainMs` replaces `--drain-time`. */
 export function restartNodes(cluster: ClusterContext, node: string | null, drainMs: number | null = null): void {
   const { app } = cluster.options;
   const folder = node === null && app !== null ? resolveLink(app, cluster.desired.main) : undefined;
-  cluster.operations.step({ kind: 'restart', node, drainMs, folder });
+  const versions = cluster.desired.now.versions.filter(({ nodes }) => nodes.some((id) => node === null || id === node));
+  cluster.environment.variables.thaw(versions, () =>
+    cluster.operations.step({ kind: 'restart', node, drainMs, folder }),
+  );
 }
 
 /** Sends SIGSTOP or SIGCONT. A paused node stays a member unless the health monitor kills it. Throws LIMPET_NODE_DOWN. */

@@ -108,7 +108,8 @@ async function compareCode(cluster: ClusterContext): Promise<OptionDifference | 
 
 /**
  * Begins a deploy or restart with the present values of `--env-file`, as a new `node --env-file` has them. If `act` refuses, nothing
- * changes. `isForAll`: the operation replaces all workers, so a later reload has nothing to apply.
+ * changes. `isForAll`: the operation replaces all workers, so a later reload has nothing to apply. The versions that run keep their
+ * values, unless `act` restarts them.
  */
 export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: boolean, act: () => T): Promise<T> {
   const { options, keys, readAgain, warn } = cluster;
@@ -117,6 +118,11 @@ export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: b
     if (isForAll) cluster.operations.step({ kind: 'recall-overruled' });
     return result;
   };
+  cluster.environment.variables.freeze(
+    cluster.desired.now.versions,
+    options.app?.env ?? {},
+    cluster.inEffect.environment,
+  );
   if (options.envFile.length === 0 || readAgain === null) return begin();
   const given = await readAgain().catch((error: unknown) =>
     warn(`new workers get the old values of --env-file until limpet reload succeeds: ${reasonOf(error)}`),

@@ -88,6 +88,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
   const { term, inherited: view } = takeover;
   const handlers = controlHandlers(cluster);
   cluster.control.handlers = handlers;
+  for (const version of cluster.desired.now.versions) cluster.environment.variables.inherit(version);
   cluster.operations.step({ kind: 'begin', term, inherited: view });
   // Of two processes with the same name, the member is kept, or else the newer one.
   const rankOf = ({ entry: { name, incarnation } }: RunningChild): number =>

@@ -6,6 +6,7 @@ import type { ClusterEvent } from '../base/events.ts';
 import { OutputFile, OutputFollower } from '../run-directory/output.ts';
 import { type PreviousProcessTable, ProcessTable } from '../run-directory/process-table.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
+import { VersionVariables } from '../settings/version-variables.ts';
 import { DeathWatch } from './death-watch.ts';
 
 /** What every process of the cluster is started with and tracked by. */
@@ -20,6 +21,7 @@ export class ProcessEnvironment {
   readonly control: ControlServer;
   readonly emit: (event: ClusterEvent) => void;
   readonly table: ProcessTable;
+  readonly variables = new VersionVariables();
   readonly pace = new Pace();
   /** A program may read the status at any moment, and cannot wait for reports. */
   isStatusLive = false;

@@ -6,7 +6,7 @@ import { availableProcessors } from '@limpet/transport';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { WorkerState } from '../rules/operations/nodes.ts';
 import { runVariableName } from '../run-directory/find-orphans.ts';
-import { ownFile, programOf, type WorkerProgram } from '../settings/releases.ts';
+import { ownFile, programOf } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import type { LaunchSpec } from './running-child.ts';
 
@@ -54,7 +54,8 @@ export function workerLaunch(
 ): LaunchSpec {
   const { app } = environment.options;
   if (app === null) throw new Error('broken invariant: a node without an app');
-  const { file, nodeArgs, args, env, cwd, preload } = programOf(app, version);
+  const { file, nodeArgs, args, cwd, preload } = programOf(app, version);
+  const env = environment.variables.read(version, app.env);
   const before = helperThreads(environment);
   const after = [
     ...(environment.options.inspectPort === null
@@ -85,7 +86,7 @@ export function workerLaunch(
 
 /** The environment in which the app runs on this node. `env`: the version's own variables. */
 export const appVariables = (
-  env: WorkerProgram['env'],
+  env: NodeJS.ProcessEnv,
   version: AppVersion,
   node: NodeId,
   publicPort: number,

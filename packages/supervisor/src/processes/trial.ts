@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { text as readAll } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { attempt, type CodeChanges, type NodeId, type TrialSettings } from '@limpet/core';
 import type { AppVersion } from '../base/desired-state.ts';
@@ -20,6 +21,8 @@ const attemptsMax = 3;
 const outputCharactersMax = 64 * 1024;
 /** How long the worker that serves may take to name the files that have changed. */
 const changesMs = 10_000;
+/** On these descriptors a trial says how far it has come, and how many files it has compiled. */
+const [reachedFd, countFd] = [3, 4];
 
 /** `compile-alone` goes without the preloads that are no loaders, such as a tracing agent. */
 type TrialStep = 'compile' | 'compile-alone' | 'start';
@@ -27,6 +30,8 @@ type TrialStep = 'compile' | 'compile-alone' | 'start';
 interface TrialAttempt {
   /** Empty if the app has ended by itself, or was too slow. */
   readonly reached: string;
+  /** Null unless the step has compiled all its files. */
+  readonly fileCount: number | null;
   readonly isOverdue: boolean;
   readonly output: string;
   readonly how: string;
@@ -57,18 +62,20 @@ export async function runTrial(
         signal.throwIfAborted();
         clear();
         mkdirSync(scratch, { recursive: true });
-        writeFileSync(changesFileIn(scratch), JSON.stringify(changes));
+        // A preload that is left out may be the one that finds a package.
+        const known = step === 'compile-alone' && changes !== null ? { ...changes, resolver: undefined } : changes;
+        writeFileSync(changesFileIn(scratch), JSON.stringify(known));
         const ended = await runAttempt(environment, subject, step, scratch, signal);
         if (ended.reached !== '' || ended.isOverdue || attempts === attemptsMax) return ended;
       }
     };
     let compiled = await runStep('compile');
     // An effect of a preload has ended the step before it has compiled anything.
-    if (compiled.reached !== '' && countOf(compiled) === null) compiled = await runStep('compile-alone');
+    if (compiled.reached !== '' && compiled.fileCount === null) compiled = await runStep('compile-alone');
     if (compiled.reached === '' && !compiled.isOverdue) return { failure: explain(environment, subject, compiled) };
     const started = await runStep('start');
     if (started.reached === '') return { failure: explain(environment, subject, started) };
-    const count = countOf(compiled) ?? 0;
+    const count = compiled.fileCount ?? 0;
     return {
       reached: `${started.reached}, after Limpet had compiled ${count === 1 ? '1 file' : `${count} files`} of it`,
     };
@@ -82,12 +89,6 @@ export async function runTrial(
 
 const changesFileIn = (scratch: string): string => join(scratch, 'changes.json');
 
-/** How many files the step has compiled. Null if it has not come to its end. */
-function countOf({ reached }: TrialAttempt): number | null {
-  const count = /^compiled (\d+)$/.exec(reached)?.[1];
-  return count === undefined ? null : Number(count);
-}
-
 /** Null if no worker answers, or if it is of an earlier release. */
 async function askForChanges({ control }: ProcessEnvironment): Promise<CodeChanges | null> {
   const asked = control.of('app').map((peer) => control.ask(peer, { kind: 'check-modules' }, changesMs));
@@ -95,14 +96,15 @@ async function askForChanges({ control }: ProcessEnvironment): Promise<CodeChang
 }
 
 async function runAttempt(
-  { options: { app, balancerEntry, readyTimeoutMs, waitReady } }: ProcessEnvironment,
+  { options: { app, balancerEntry, readyTimeoutMs, waitReady }, variables: versionVariables }: ProcessEnvironment,
   { version, node, publicPort }: TrialSubject,
   step: TrialStep,
   scratch: string,
   signal: AbortSignal,
 ): Promise<TrialAttempt> {
   if (app === null) throw new Error('broken invariant: a trial without an app');
-  const { file, nodeArgs, args, env, cwd } = programOf(app, version);
+  const { file, nodeArgs, args, cwd } = programOf(app, version);
+  const env = versionVariables.read(version, app.env);
   // Not from the app's own Limpet, which may be of a release without trials.
   const findFile = (name: string): string => {
     const path = fileURLToPath(new URL(name, ownFile(balancerEntry, app)));
@@ -127,23 +129,31 @@ async function runAttempt(
       NODE_OPTIONS: withFirstPreload(flags.options, findFile('trial.cjs')),
       LIMPET_TRIAL: JSON.stringify(settings),
       LIMPET_TRIAL_CHANGES: changesFileIn(scratch),
+      LIMPET_TRIAL_COUNT_FD: String(countFd),
     },
     detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe', 'pipe'],
     signal,
     timeout: timeoutMs,
     killSignal: 'SIGKILL',
   });
-  let [output, reached] = ['', ''];
+  let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream?.setEncoding('utf8').on('data', (text: string) => {
       output = (output + text).slice(-outputCharactersMax);
     });
-  (child.stdio[3] as Readable | undefined)?.setEncoding('utf8').on('data', (text: string) => {
-    reached += text;
-  });
-  const [code, killedBy] = await once(child, 'close');
-  return { reached, isOverdue: child.killed, output, how: killedBy ?? `exit ${code}` };
+  const [[code, killedBy], reached, count] = await Promise.all([
+    once(child, 'close'),
+    readAll(child.stdio[reachedFd] as Readable),
+    readAll(child.stdio[countFd] as Readable),
+  ]);
+  return {
+    reached,
+    fileCount: count === '' ? null : Number(count),
+    isOverdue: child.killed,
+    output,
+    how: killedBy ?? `exit ${code}`,
+  };
 }
 
 function explain({ emit, options }: ProcessEnvironment, { node }: TrialSubject, ended: TrialAttempt): Reason {

@@ -11,8 +11,8 @@ import { badCommand } from '../base/events.ts';
  * and its workers always start there. So a crash never changes the code, and the folder of the first start may be deleted.
  */
 
-/** All that a worker of one version is started with. */
-export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease'>;
+/** All that a worker of one version is started with, except the variables of `VersionVariables`. */
+export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease' | 'env'>;
 
 /** Moves a path, or the path in a flag or URL, from the release to `folder`. */
 function inFolder(text: string, release: ReleaseLink | undefined, folder: string | null): string {
@@ -38,7 +38,7 @@ export const ownFile = (url: URL, app: AppOptions | null): URL =>
 const releaseOf = (app: AppOptions, { program }: Pick<AppVersion, 'program'>): ReleaseLink | undefined =>
   (program ?? app).release;
 
-/** Throws if the version's file, folder or environment file is missing; the message names it. */
+/** Throws if the version's file or folder is missing; the message names it. */
 export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' | 'folder'>): WorkerProgram {
   const { program, folder = null } = version;
   const release = releaseOf(app, version);
@@ -51,15 +51,19 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
   const missing = [folder, cwd, dirname(file)].find((path) => path !== null && !existsSync(path));
   if (missing !== undefined) throw new Error(`its folder ${missing} is missing: restore it, or deploy again`);
   const preload = new URL(inFolder(app.preload.href, app.firstRelease ?? app.release, startFolder));
-  const fromFiles = (program?.envFiles ?? []).map((path) => readEnvFile(own(path)));
   return {
     file,
     cwd,
     args: program?.args?.map(own) ?? app.args.map(shared),
     nodeArgs: [...app.nodeArgs.map(shared), ...(program?.nodeArgs ?? []).map(own)],
-    env: Object.assign({}, app.env, ...fromFiles, program?.env),
     preload: existsSync(preload) ? preload : ownFile(app.preload, app),
   };
+}
+
+/** The variables that its deploy has given to the version. Throws if one of their files cannot be read. */
+export function readOwnVariables({ program, folder }: AppVersion): AppOptions['env'] {
+  const files = (program?.envFiles ?? []).map((path) => inFolder(path, program?.release, folder ?? null));
+  return Object.assign({}, ...files.map(readEnvFile), program?.env);
 }
 
 /** The version's file, in the release that it runs. */

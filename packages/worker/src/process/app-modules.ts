@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { Session } from 'node:inspector';
-import { createRequire } from 'node:module';
+import Module, { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { attempt, type CodeChanges } from '@limpet/core';
 
@@ -48,8 +48,7 @@ export function appMentions(pattern: RegExp): boolean {
 }
 
 /** It goes by ctime, because rsync and tar set mtime back. False for a file that is gone. */
-export const hasChangedSince = (file: string, epochMs: number): boolean =>
-  attempt(() => statSync(file).ctimeMs, 0) > epochMs;
+const hasChangedSince = (file: string, epochMs: number): boolean => attempt(() => statSync(file).ctimeMs, 0) > epochMs;
 
 /** The loaded files that have changed since this process started. */
 export const listChangedModules = (): readonly string[] =>
@@ -57,9 +56,16 @@ export const listChangedModules = (): readonly string[] =>
 
 export const isOwnFile = (file: string): boolean => !file.includes('/node_modules/');
 
+const digestOf = (hook: unknown): string => createHash('sha256').update(String(hook)).digest('base64url');
+
+/** A digest of what packages such as module-alias change, so that `require` finds the app's own files by a package's name. */
+export const describeResolver = (): string =>
+  digestOf(
+    ['_resolveFilename', '_nodeModulePaths', '_findPath', 'globalPaths'].map((name) => Reflect.get(Module, name)),
+  );
+
 /** A digest of the function with which `require` loads each extension. */
 export function describeRequireHooks(): CodeChanges['hooks'] {
-  const digestOf = (hook: unknown): string => createHash('sha256').update(String(hook)).digest('base64url');
   const { extensions } = createRequire(import.meta.url);
   // tsx hides some of its extensions.
   return Object.fromEntries(Object.getOwnPropertyNames(extensions).map((name) => [name, digestOf(extensions[name])]));
@@ -69,5 +75,5 @@ export function describeRequireHooks(): CodeChanges['hooks'] {
 export function describeChanges(changed: readonly string[]): CodeChanges {
   const entry = attempt(() => realpathSync(process.argv[1] ?? ''), '');
   const files = changed.filter((file) => file !== entry && isOwnFile(file)).slice(0, scannedFilesMax);
-  return { files, sinceMs: performance.timeOrigin, hooks: describeRequireHooks() };
+  return { files, resolver: describeResolver(), hooks: describeRequireHooks() };
 }

@@ -1,11 +1,11 @@
-/** The main module of a trial's first step, in place of the app: it compiles the entry file and the files that have changed. */
+/** The main module of a trial's first step, in place of the app: it compiles the files that the new version will load. */
 import { readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { extname, relative } from 'node:path';
 import { inspect } from 'node:util';
 import { attempt, type CodeChanges } from '@limpet/core';
-import { describeRequireHooks, hasChangedSince, isOwnFile } from '../process/app-modules.ts';
-import { type CompileFault, compileFile } from './compile.ts';
+import { describeRequireHooks, describeResolver, isOwnFile } from '../process/app-modules.ts';
+import { type CompileFault, compileFile, readSource } from './compile.ts';
 import { endTrial, killTrial } from './end-trial.ts';
 
 /** Null if the worker has not answered. */
@@ -34,20 +34,44 @@ function canCompile(file: string): boolean {
 function reportFault({ file, error }: CompileFault): never {
   const { name, message = error } = Object(error);
   const kind = /^\w*Error$/.test(name) ? name : 'Error';
-  const text = String(message).replace(`${file}: `, '').replaceAll(`${process.cwd()}/`, '').replace(/\s+/g, ' ');
+  const text = String(message)
+    .replace(/\nRequire stack:.*/s, '')
+    .replace(`${file}: `, '')
+    .replaceAll(`${process.cwd()}/`, '')
+    .replace(/\s+/g, ' ');
   writeSync(2, `${kind}: ${relative(process.cwd(), file)}: ${text}\n${inspect(error)}\n`);
   killTrial();
 }
 
-const files = new Set([...entryFiles, ...(changes?.files ?? [])]);
-let count = 0;
-for (const file of files) {
-  if (!canCompile(file)) continue;
+/** Code that may teach Node further names. The worker knows nothing of it if it is new in this version, or if it is for ES modules. */
+const resolverHookPattern =
+  /module-alias|app-module-path|tsconfig-paths|NODE_PATH|module\.paths|['"](?:node:)?module['"]|['"][@\w][\w./-]*[/-](?:register|esm\/api)['"]/;
+
+const compiledFiles = new Set<string>();
+const missingPackages: CompileFault[] = [];
+
+/** Compiles the file, and the app's files that it certainly loads. */
+async function compileFrom(file: string, isFromEntry: boolean): Promise<void> {
+  if (compiledFiles.has(file) || !canCompile(file)) return;
+  compiledFiles.add(file);
   const compiled = await compileFile(file);
   if ('fault' in compiled) reportFault(compiled.fault);
-  count += 1;
-  // No worker has loaded a new file. The linking of an ES module has found those that it imports.
-  for (const required of compiled.required.flatMap((path) => resolveFrom(file, path)))
-    if (changes !== null && isOwnFile(required) && hasChangedSince(required, changes.sinceMs)) files.add(required);
+  // The worker also lists an ES module that has failed to load, and without which the app runs.
+  if (compiled.missing && (isFromEntry || !compiled.isModule)) missingPackages.push({ file, error: compiled.missing });
+  if (changes === null) return;
+  const loaded = compiled.loads.filter((path) => path.startsWith('.')).flatMap((path) => resolveFrom(file, path));
+  for (const next of loaded.filter(isOwnFile)) await compileFrom(next, isFromEntry);
 }
-endTrial(`compiled ${count}`);
+
+const resolvesAsTheApp = (): boolean =>
+  changes?.resolver === describeResolver() &&
+  ![...compiledFiles].some((file) => !file.endsWith('.json') && resolverHookPattern.test(readSource(file)));
+
+for (const file of entryFiles) await compileFrom(file, true);
+for (const file of changes?.files ?? []) await compileFrom(file, false);
+if (missingPackages[0] !== undefined && resolvesAsTheApp()) reportFault(missingPackages[0]);
+
+const countFd = process.env.LIMPET_TRIAL_COUNT_FD;
+if (countFd !== undefined) writeSync(Number(countFd), String(compiledFiles.size));
+// A running supervisor of 0.6.0 takes the number from these words.
+endTrial(`compiled ${compiledFiles.size}`);

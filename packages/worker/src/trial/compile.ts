@@ -1,7 +1,10 @@
+import { readFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import Module, { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
+import { attempt } from '@limpet/core';
+import { listCertainLoads } from './certain-loads.ts';
 
 // Compiles a file through the loaders of this process, and runs none of it.
 
@@ -11,8 +14,15 @@ export interface CompileFault {
   readonly error: unknown;
 }
 
-/** `required`: the relative paths that the file passes to `require` as literals. */
-export type Compiled = { readonly required: readonly string[] } | { readonly fault: CompileFault };
+interface SoundFile {
+  /** The specifiers that it certainly loads. */
+  readonly loads: readonly string[];
+  /** Node's error for one of them that is a package, and is not installed. */
+  readonly missing?: unknown;
+  readonly isModule?: boolean;
+}
+
+export type Compiled = SoundFile | { readonly fault: CompileFault };
 
 /** What the types of Node 20 lack. */
 interface ModuleInternals {
@@ -22,16 +32,34 @@ interface ModuleInternals {
 
 const node = Module as unknown as ModuleInternals;
 const wrapperParameters = ['exports', 'require', 'module', '__filename', '__dirname'];
-const requirePattern = /\brequire\(\s*(['"])(\.\.?\/[^'"\n]*)\1\s*\)/g;
-const commentLinePattern = /^[ \t]*(?:\/\/|\/?\*).*/gm;
+const packagePattern = /^(?:@[\w.-]+\/)?\w[\w.-]*(?:\/|$)/;
+
+/** Empty if the file cannot be read. */
+export const readSource = (file: string): string => attempt(() => readFileSync(file, 'utf8'), '');
 
 /** A file is sound if it compiles as CommonJS or as an ES module. Node decides which it is only when it loads the file. */
 export async function compileFile(file: string): Promise<Compiled> {
   const asCommonJs = /\.m[jt]s$/.test(file) ? null : compileCommonJs(file);
-  if (asCommonJs !== null && ('required' in asCommonJs || isFinal(asCommonJs.fault))) return asCommonJs;
+  if (asCommonJs !== null && ('loads' in asCommonJs || isFinal(asCommonJs.fault))) return asCommonJs;
   const { isModule, fault } = await linkModule(file);
   if (fault !== null && isFaultOfText(fault.error)) return { fault };
-  return asCommonJs === null || isModule ? { required: [] } : asCommonJs;
+  if (asCommonJs !== null && !isModule) return asCommonJs;
+  const loads = listCertainLoads(readSource(file), 'module');
+  const { code, message } = Object(fault?.error);
+  // Node has the same code for a missing file, which the app may write at its start.
+  const isMissing = code === 'ERR_MODULE_NOT_FOUND' && message.startsWith('Cannot find package');
+  return { loads, isModule: true, missing: isMissing ? fault?.error : undefined };
+}
+
+function findMissingPackage(file: string, specifiers: readonly string[]): unknown {
+  for (const specifier of specifiers.filter((one) => packagePattern.test(one))) {
+    try {
+      createRequire(file).resolve(specifier);
+    } catch (error) {
+      if (Object(error).code === 'MODULE_NOT_FOUND') return error;
+    }
+  }
+  return undefined;
 }
 
 /** JSON is no ES module, and Node's own TypeScript would overlook an error of types that ts-node has found. */
@@ -40,7 +68,7 @@ const isFinal = ({ file, error }: CompileFault): boolean => file.endsWith('.json
 /** Null for an ES module. Every hook for `require` hands its result to `_compile`, which would run it. */
 function compileCommonJs(file: string): Compiled | null {
   const { _compile } = node.prototype;
-  let compiled: Compiled | null = { required: [] };
+  let compiled: Compiled | null = { loads: [] };
   node.prototype._compile = function compileOnly(...args) {
     const [given, filename, format] = args;
     // A loader may load parts of itself meanwhile.
@@ -49,8 +77,8 @@ function compileCommonJs(file: string): Compiled | null {
     if (format?.startsWith('module')) return undefined;
     const code = format?.endsWith('typescript') ? stripTypes(given) : given;
     compileFunction(code, wrapperParameters, { filename });
-    const calls = code.replace(commentLinePattern, '').matchAll(requirePattern);
-    compiled = { required: [...calls].map(([, , path = '']) => path) };
+    const loads = listCertainLoads(code, 'script');
+    compiled = { loads, missing: findMissingPackage(file, loads) };
     return undefined;
   };
   const require = createRequire(file);

@@ -5,7 +5,7 @@ import { relative } from 'node:path';
 
 const temporaryFolder = tmpdir();
 const temporaryCachePattern = new RegExp(
-  `^(?:(?:tsx|tsx-cache|v8-compile-cache)-${process.geteuid?.()}|esbuild-[\\da-f]{64}|(?:node-)?jiti)(?:/|$)`,
+  `^(?:(?:tsx|tsx-cache|swc-node|v8-compile-cache)-${process.geteuid?.()}|esbuild-[\\da-f]{64}|(?:node-)?jiti)(?:/|$)`,
 );
 const packageCachePattern = /\/node_modules\/\.cache\/(?:@babel\/register|jiti)(?:\/|$)/;
 
@@ -13,6 +13,8 @@ const packageCachePattern = /\/node_modules\/\.cache\/(?:@babel\/register|jiti)(
 export const isLoaderCache = (path: string): boolean =>
   temporaryCachePattern.test(relative(temporaryFolder, path)) || packageCachePattern.test(path);
 
-/** Whether the program, thread or addon is a compiler. */
+/** Whether the program, thread or addon is a compiler, or the hash function for the cache of swc. */
 export const isLoaderHelper = (file: string): boolean =>
-  /\/node_modules\/(?:@?esbuild|@swc\/core[\w-]*|@oxc-(?:node|resolver)|@babel\/register)\//.test(file);
+  /\/node_modules\/(?:@?esbuild|@swc\/core[\w-]*|@node-rs\/xxhash[\w-]*|@oxc-(?:node|resolver)|@babel\/register)\//.test(
+    file,
+  );

@@ -1,0 +1,64 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { fetchOnce } from '../../support/client.ts';
+import { startCluster, temporaryFolder } from '../../support/cluster.ts';
+import { runLimpet } from '../../support/command.ts';
+import { operate } from '../../support/operate.ts';
+import { hangMs, waitUntil } from '../../support/wait-until.ts';
+
+const app = `const { KEY, PORT } = process.env;
+  if (!KEY) throw new Error('KEY is missing');
+  require('node:http').createServer((_, res) => res.end(KEY)).listen(PORT);`;
+
+async function startSite(nodes: number) {
+  const folder = temporaryFolder();
+  const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
+  for (const release of ['one', 'two']) {
+    mkdirSync(join(folder, release));
+    write(`${release}/app.cjs`, app);
+  }
+  write('start.env', 'KEY=first');
+  const cluster = await startCluster({ app: 'one/app.cjs', folder, nodes, flags: ['--env-file', 'start.env'] });
+  return {
+    cluster,
+    write,
+    page: async (): Promise<string> => (await fetchOnce(cluster.url)).body,
+    async failDeploy(...words: string[]): Promise<void> {
+      const deploy = await runLimpet(['deploy', ...words, '--run-dir', cluster.runDir], {
+        folder,
+        timeoutMs: 2 * hangMs,
+      });
+      expect(deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('KEY is missing') });
+      await cluster.settled();
+    },
+  };
+}
+
+describe('the old version after a deploy with a bad --env-file', () => {
+  test('comes back on one node with its own values, until a reload or a restart reads the file', async () => {
+    const { cluster, write, page, failDeploy } = await startSite(1);
+    write('start.env', 'KYE=second');
+    await failDeploy('two/app.cjs');
+    expect(await page()).toBe('first');
+    write('start.env', 'KEY=first');
+    expect(await operate(cluster, 'reload')).not.toContain('environment');
+    write('start.env', 'KEY=second');
+    await operate(cluster, 'reload');
+    await waitUntil(async () => (await page()) === 'second');
+    write('start.env', 'KEY=third');
+    await operate(cluster, 'restart');
+    expect(await page()).toBe('third');
+  });
+
+  test('replaces its dead workers, also if the file is that of its own deploy', async () => {
+    const { cluster, write, page, failDeploy } = await startSite(2);
+    write('deploy.env', 'KEY=second');
+    await operate(cluster, 'deploy', 'two/app.cjs', '--over', '0s', '--env-file', 'deploy.env');
+    write('deploy.env', 'KEY=');
+    await failDeploy('--over', '0s');
+    for (const { id } of (await cluster.status()).nodes) await cluster.kill(id);
+    await cluster.settled();
+    expect(await page()).toBe('second');
+  });
+});
