@@ -96,3 +96,15 @@ test('start: a Node whose responses get past the gate: does not run the app, and
   expect(cluster.output()).toContain('LIMPET_GATE_BYPASSED: under Node');
   expect(cluster.output()).not.toContain('the app runs');
 });
+
+test.each([
+  ['throws the refusal', "require('node:cluster').fork();"],
+  ['swallows the refusal', "try { require('node:cluster').fork(); } catch { setTimeout(process.exit, 500, 1); }"],
+])('start: an app that forks itself and %s: says why at the first try and in the last line', async (_, text) => {
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'app.cjs'), text);
+  const flags = ['--nodes', '2', '--port', '0', '--admin-port', '0', '--log', 'pretty'];
+  const { code, stdout, stderr } = await runLimpet(['start', 'app.cjs', ...flags], { folder });
+  expect(code).toBe(1);
+  expect((stdout + stderr).match(/the app calls fork/g), stdout + stderr).toHaveLength(2);
+});

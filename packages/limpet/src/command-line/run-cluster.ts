@@ -142,7 +142,7 @@ export async function runCluster(
     if (event.kind !== 'all-failed') return;
     failure = new LimpetError('LIMPET_ALL_NODES_FAILED', {
       app: first.app?.file ?? '',
-      reason: formatReason(event.reason),
+      reason: formatReason(event),
     });
     void cluster?.stop();
   };

@@ -5,10 +5,10 @@ import type { LineWriter } from '../terminal/line-writer.ts';
 import { formatError, ProgressLine, type Screen } from '../terminal/screen.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import {
+  formatBriefReason,
   formatDeath,
   formatDifferences,
   formatPersistence,
-  formatReason,
   formatReload,
   formatTakeover,
 } from './format-events.ts';
@@ -105,11 +105,9 @@ export function formatEvent(
     case 'death':
       return [screen.paint('yellow', formatDeath(event.report))];
     case 'start-failed':
-      return [
-        printable(`${event.node} did not start: ${formatReason(event.reason)}; next try in ${ms(event.retryMs)}`),
-      ];
+      return [printable(`${event.node} did not start: ${formatBriefReason(event)}; next try in ${ms(event.retryMs)}`)];
     case 'node-failed':
-      return [screen.paint('red', `${event.node} stays down: ${formatReason(event.reason)}`)];
+      return [screen.paint('red', `${event.node} stays down: ${formatBriefReason(event)}`)];
     case 'balancer-died':
       return [screen.paint('yellow', `${event.balancer} died (${event.how}) and is being replaced`)];
     case 'operation':

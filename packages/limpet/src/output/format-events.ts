@@ -68,14 +68,15 @@ function describeSessions({ node, sessions: all, took, lost, lostIsExact, succes
   return [`${sessions(kept)} moved to ${new Intl.ListFormat('en-GB').format(to)}`, ...losses].join(', and ');
 }
 
-/** Matches the first line of an uncaught error as Node prints it. */
-const ownErrorPattern = /^(?:Uncaught )?[\w.]*(?:Error|Exception)(?: \[\w+\])?(?::|$)/;
+type StartFailure = Pick<EventOf<'all-failed'>, 'reason' | 'shownAs'>;
 
 /** Why a node did not start. The app's own error is not repeated, because its output already shows it. */
-export function formatReason(reason: string): string {
-  if (reason.includes('process.send is not a function')) return 'it calls process.send: start with --wait-ready';
-  return ownErrorPattern.test(reason) ? 'its own error is shown above' : reason;
-}
+export const formatReason = ({ reason, shownAs }: StartFailure): string =>
+  shownAs === 'app-error' ? 'its own error is shown above' : reason;
+
+/** For the lines that come once for each node and each try. These do not repeat a refusal either. */
+export const formatBriefReason = (failure: StartFailure): string =>
+  failure.shownAs === 'refusal' ? 'the reason is shown above' : formatReason(failure);
 
 type TakeoverEvent = ClusterEvent & { readonly kind: 'adopted' };
 type ShownDifference = TakeoverEvent['differences'][number];

@@ -126,10 +126,10 @@ test('omits the figures of a death that were not measured', () => {
 });
 
 test('does not repeat an error that the app has printed', () => {
-  const said = 'its own error is shown above';
-  expect(formatReason('TypeError [ERR_X]: no')).toBe(said);
-  expect(formatReason('Error: no database today')).toBe(said);
-  expect(formatReason('it does not listen')).toBe('it does not listen');
+  expect(formatReason({ reason: 'Error: no database today', shownAs: 'app-error' })).toBe(
+    'its own error is shown above',
+  );
+  expect(formatReason({ reason: 'Error: spawn EAGAIN' })).toBe('Error: spawn EAGAIN');
 });
 
 test('prints each figure of a kill on its own line', () => {

@@ -73,7 +73,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFact
         return log.info({ event: kind, ...known, ...fields }, `${head} · ready`);
       }
       const text = 'message' in event ? event.message : (formatPersistence(event) ?? kind);
-      const reason = 'reason' in event ? { reason: formatReason(event.reason) } : {};
+      const reason = 'reason' in event ? { reason: formatReason(event) } : {};
       log[level]({ event: kind, ...fields, ...reason }, text);
     },
     info: (message) => log.info(message),

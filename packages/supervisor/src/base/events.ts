@@ -2,6 +2,7 @@ import type { TakesEffect } from '@limpet/config';
 import {
   type AppSessions,
   type Death,
+  errorTable,
   type KillGuard,
   LimpetError,
   type SilenceCause,
@@ -126,6 +127,7 @@ export type ClusterEvent =
       readonly openReason?: string;
       /** See `Reason`. */
       readonly mayBeNoServer?: true;
+      readonly shownAs?: Reason['shownAs'];
       readonly retryMs: number;
     }
   /** The node stays down. */
@@ -135,6 +137,7 @@ export type ClusterEvent =
       readonly reason: string;
       readonly openReason?: string;
       readonly mayBeNoServer?: true;
+      readonly shownAs?: Reason['shownAs'];
     }
   /** The node is in the ring: at the start, or again. */
   | { readonly kind: 'node-joined'; readonly node: string; readonly incarnation: number; readonly view: ViewNumber }
@@ -188,7 +191,7 @@ export type ClusterEvent =
     }
   | { readonly kind: 'balancer-died'; readonly balancer: string; readonly how: string }
   /** No node could be started. */
-  | { readonly kind: 'all-failed'; readonly reason: string }
+  | { readonly kind: 'all-failed'; readonly reason: string; readonly shownAs?: Reason['shownAs'] }
   /** Before anything is served: the sessions of the last run are back. `missing`: they were in a file that cannot be read. */
   | {
       readonly kind: 'sessions-loaded';
@@ -231,6 +234,8 @@ export interface Reason {
   readonly open: string;
   /** The app has not listened, and has shown no error either, as a queue's worker does. */
   readonly mayBeNoServer?: true;
+  /** The log has the text already: as the app's own error, or as the error with which Limpet has refused to run the app. */
+  readonly shownAs?: 'app-error' | 'refusal' | undefined;
 }
 
 /** Readers of a reason: `text` for those with the admin token, `open` for everybody. */
@@ -249,6 +254,7 @@ export const kindOfError = (error: string): string => namePattern.exec(error)?.[
 export const appReason = (node: string, error: string): Reason => ({
   text: error,
   open: `${kindOfError(error)}, see limpet logs ${node}`,
+  shownAs: kindOfError(error) in errorTable ? 'refusal' : 'app-error',
 });
 
 /** `its nodes end: TypeError: …` */

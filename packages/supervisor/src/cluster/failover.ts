@@ -241,7 +241,7 @@ function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnatio
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 function explainFailure(
   { workers, options }: ClusterContext,
-  { slot, readyAt, hung, failure, startOutput, downMs, state: { overdue, leaving } }: WorkerProcess,
+  { slot, readyAt, hung, failure, startOutput, failureCode, downMs, state: { overdue, leaving } }: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {
   if (downMs > 0) return ownReason(`limpet kill keeps it down for ${formatDuration(downMs)}`);
@@ -254,6 +254,11 @@ function explainFailure(
   if (remedy !== null) workers.warnOnce(remedy);
   if (own === null && ofApp !== null) return appReason(slot.id, ofApp);
   const reason = ownReason(own ?? `it ended (${death.how})${readyAt === null ? ' before it listened on a port' : ''}`);
+  if (readyAt === null && failureCode !== null) {
+    // The app may have caught the error without printing it.
+    if (!ofApp?.includes(failureCode)) workers.warnOnce(reason.text);
+    return { ...reason, shownAs: 'refusal' };
+  }
   // Whoever says when or where the app is ready knows that it is a server.
   const isServer = options.waitReady || options.readyPath !== null || options.appPort !== null;
   const isSilent = overdue ? overdue.outcome !== 'ready' && !isServer : own === null && death.how === 'exit 0';

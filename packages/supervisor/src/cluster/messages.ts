@@ -136,6 +136,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       return;
     case 'failed':
       worker.failure = message.message;
+      worker.failureCode = message.code;
       return;
   }
 }

@@ -36,6 +36,8 @@ export class WorkerProcess {
   flushed: { readonly unsaved: number; readonly why: string | null } | null = null;
   /** The failure that the worker or the supervisor has reported. */
   failure: string | null = null;
+  /** The code of the error that the worker has reported. */
+  failureCode: string | null = null;
   /** The line with which V8 gives up when the heap is full. */
   outOfMemory: string | null = null;
   /** Stopped with SIGSTOP by `limpet pause`. */

@@ -161,7 +161,7 @@ export type OperationEffect =
   | { readonly kind: 'welcome' }
   | { readonly kind: 'node-added' | 'node-removed' | 'node-given-up'; readonly slot: NodeSlot }
   /** No node has ever served, and all are given up. */
-  | { readonly kind: 'all-failed'; readonly reason: string }
+  | { readonly kind: 'all-failed'; readonly reason: string; readonly shownAs?: Reason['shownAs'] }
   /** Start the worker's process. `ended` reports a failure. */
   | { readonly kind: 'launch'; readonly worker: WorkerState; readonly version: AppVersion }
   /** Let the worker run the app's code. */

@@ -14,10 +14,10 @@ export class FailedStarts {
     this.#first ??= { why, startedAt };
     this.#count += 1;
     this.isFinal ||= hasTriedEnough(this.#count, nowMs - this.#first.startedAt);
-    const { text, open } = this.#first.why;
+    const { text, open, shownAs } = this.#first.why;
     // Pids, times and ports differ between starts that fail in the same way.
     if (why.text.replace(/\d+/g, '') === text.replace(/\d+/g, '')) return this.#first.why;
-    return { text: `${text} (at its latest start: ${why.text})`, open };
+    return { text: `${text} (at its latest start: ${why.text})`, open, shownAs: why.shownAs && shownAs };
   }
 
   clear(): void {

@@ -286,11 +286,12 @@ export function restartLater(step: OperationStep, worker: WorkerState, { why, is
   // After a start that was finished, though late, there is no migration that a replacement could start into.
   const isFinished = overdue?.outcome === 'ready' && slot.restarts.everReady;
   if (isFinished) state.overdueFirsts.delete(slot.version.name);
-  const { text, open } = slot.reason;
+  const { text, open, shownAs } = slot.reason;
   const about = {
     node: slot.id,
     reason: text,
     openReason: open,
+    ...(shownAs && { shownAs }),
     ...(why.mayBeNoServer && { mayBeNoServer: true as const }),
   };
   const decision = slot.restarts.decide(readyAt, nowMs);
@@ -302,7 +303,7 @@ export function restartLater(step: OperationStep, worker: WorkerState, { why, is
     stepMembership(step, { kind: 'givenUp', node: slot.id });
     adviseOneNode(step, slot);
     if (!state.hasServed && state.slots.every(({ id, givenUp }) => givenUp || !desired.wants(id)))
-      effects.push({ kind: 'all-failed', reason: about.reason });
+      effects.push({ kind: 'all-failed', reason: text, ...(shownAs && { shownAs }) });
   } else if (readyAt === null) {
     const retryMs = decision.delayMs;
     effects.push({ kind: 'emit', event: { kind: 'start-failed', ...about, incarnation: slot.incarnation, retryMs } });
