@@ -30,7 +30,7 @@ export function Charts({ points: recent, current, happenings, theme }: ChartsPro
   const [hovered, hover] = useState<number | null>(null);
   const fetched = usePolled<History>(range.path, pollMs);
   const source = range.path === null ? recent : fetched?.ok ? fetched.body.points : null;
-  const { points, bands, requests, errors, latency, queueWait } = useMemo(
+  const { points, bands, requests, errors, latency } = useMemo(
     () => dataOf(source ?? [], range.seconds),
     [source, range],
   );
@@ -79,23 +79,18 @@ export function Charts({ points: recent, current, happenings, theme }: ChartsPro
             label={`Responses with 4xx and 5xx in the last ${range.name}`}
           />
         </div>
-        {[
-          { title: 'Latency', data: latency, now: total.latencyMs },
-          { title: 'Wait in the balancer', data: queueWait, now: total.queueWaitMs },
-        ].map(({ title, data, now }) => (
-          <div key={title}>
-            <Caption title={title}>
-              <i class="dashed" /> p50 <b>{now ? formatMs(now.p50) : '–'}</b> <i /> p99{' '}
-              <b>{now ? formatMs(now.p99) : '–'}</b>
-            </Caption>
-            <Chart
-              data={data}
-              options={() => ({ ...frame(shared, 'ms'), series: pairSeries('accent') })}
-              styleKey={styleKey}
-              label={`${title} in the last ${range.name}`}
-            />
-          </div>
-        ))}
+        <div>
+          <Caption title="Latency">
+            <i class="dashed" /> p50 <b>{total.latencyMs ? formatMs(total.latencyMs.p50) : '–'}</b> <i /> p99{' '}
+            <b>{total.latencyMs ? formatMs(total.latencyMs.p99) : '–'}</b>
+          </Caption>
+          <Chart
+            data={latency}
+            options={() => ({ ...frame(shared, 'ms'), series: pairSeries('accent') })}
+            styleKey={styleKey}
+            label={`Latency in the last ${range.name}`}
+          />
+        </div>
       </div>
     </section>
   );
@@ -125,11 +120,6 @@ function dataOf(all: readonly HistoryPoint[], seconds: number) {
       points,
       (total) => total.clientErrorsPerSecond,
       (total) => (hasErrors ? total.errorsPerSecond : null),
-    ),
-    queueWait: linesOf(
-      points,
-      (total) => total.queueWaitMs?.p50 ?? null,
-      (total) => total.queueWaitMs?.p99 ?? null,
     ),
     latency: linesOf(
       points,

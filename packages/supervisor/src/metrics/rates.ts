@@ -136,7 +136,7 @@ function pointOf(before: RateSample, now: RateSample): HistoryPoint {
 function ratesOf(was: NodeTraffic | undefined, is: NodeTraffic, seconds: number): TrafficRates {
   if (was === undefined) return idle;
   const buckets = is.buckets.map((count, at) => count - (was.buckets[at] ?? 0));
-  const queued = is.queueBuckets.map((count, at) => count - (was.queueBuckets[at] ?? 0));
+  const waits = is.waitBuckets.map((count, at) => count - (was.waitBuckets[at] ?? 0));
   // To thousandths, so that a single error in the longest interval does not become 0.
   const rateOf = (count: number): number => Math.round((1_000 * count) / seconds) / 1_000;
   return {
@@ -146,7 +146,7 @@ function ratesOf(was: NodeTraffic | undefined, is: NodeTraffic, seconds: number)
     latencyMs: buckets.some((count) => count > 0)
       ? { p50: quantile(buckets, 0.5), p99: quantile(buckets, 0.99) }
       : null,
-    ...(queued.some((count) => count > 0) && { queueWaitMs: { p50: waitOf(queued, 0.5), p99: waitOf(queued, 0.99) } }),
+    ...(waits.some((count) => count > 0) && { queueWaitMs: { p50: waitOf(waits, 0.5), p99: waitOf(waits, 0.99) } }),
   };
 }
 

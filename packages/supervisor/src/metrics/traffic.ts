@@ -42,8 +42,8 @@ export interface NodeTraffic {
   readonly errors: number;
   /** How many requests took at most `latencyBoundsMs[i]` and more than the bound before; the last: more than all bounds. */
   readonly buckets: readonly number[];
-  /** The same for the time that they waited in the node's queue. */
-  readonly queueBuckets: readonly number[];
+  /** The same for the time that they waited in the balancer. */
+  readonly waitBuckets: readonly number[];
   /** Attempts beyond the first one, of requests that ended at this node. */
   readonly retries: number;
   /** Those of them that went to another node than the attempt before. */
@@ -62,7 +62,7 @@ export const noTraffic: NodeTraffic = {
   clientErrors: 0,
   errors: 0,
   buckets: [],
-  queueBuckets: [],
+  waitBuckets: [],
   retries: 0,
   failovers: 0,
   inFlight: 0,
@@ -76,7 +76,7 @@ export function trafficOf({ codes, latency, queueWait, retries, failovers, inFli
     clientErrors: answered(400) - answered(500),
     errors: answered(500),
     buckets: latency.counts,
-    queueBuckets: queueWait.counts,
+    waitBuckets: queueWait.counts,
     retries,
     failovers,
     inFlight,
