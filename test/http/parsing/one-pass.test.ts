@@ -9,7 +9,7 @@ import {
   type HeadOptions,
   type RequestHead,
 } from '../../../packages/balancer/src/http/request-head.ts';
-import { routeHashOf } from '../../../packages/balancer/src/proxy/crash-evidence.ts';
+import { routeHashOf } from '../../../packages/balancer/src/proxy/crash-blame.ts';
 import {
   type ReceivedHead,
   readAnyResponse,

@@ -13,7 +13,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a broken connection passes for a death',
     rule: 'death',
-    file: 'packages/balancer/dist/proxy/node-router.js',
+    file: 'packages/balancer/dist/proxy/node-retry.js',
     find: 'if (!isProven) {',
     replace: 'if (isProven === null) {',
     why: 'A request runs again while its first attempt may still run.',

@@ -6,8 +6,8 @@ import { type App, addressOf, Browser, headersOf, minutes, Site } from './site.t
 
 const countOf = (site: Site, visits: number): { readonly [upstream: string]: number } => {
   const counts: Record<string, number> = {};
-  for (let affinityRequest = 0; affinityRequest < visits; affinityRequest++) {
-    const to = site.visit(new Browser(`client ${affinityRequest}`)) ?? 'nowhere';
+  for (let visit = 0; visit < visits; visit++) {
+    const to = site.visit(new Browser(`client ${visit}`)) ?? 'nowhere';
     counts[to] = (counts[to] ?? 0) + 1;
   }
   return counts;

@@ -59,7 +59,7 @@ describe('AWS', () => {
     const browser = new Browser();
     // "associate the session with the instance that handled the initial request"
     const home = site.visit(browser) ?? '';
-    for (let affinityRequest = 0; affinityRequest < 10; affinityRequest++) expect(site.visit(browser)).toBe(home);
+    for (let visit = 0; visit < 10; visit++) expect(site.visit(browser)).toBe(home);
     // "treats the session as now “stuck” to the new healthy instance […] even if the failed instance comes back"
     site.set(home, { health: 'down' });
     const refuge = site.visit(browser);
@@ -77,7 +77,7 @@ describe('AWS', () => {
     const browser = new Browser();
     const home = site.visit(browser);
     // "resets the expiry of the cookies it generates after every request"
-    for (let affinityRequest = 0; affinityRequest < 10; affinityRequest++) {
+    for (let visit = 0; visit < 10; visit++) {
       site.nowMs += 50 * seconds;
       const sent = site.send(browser);
       expect(sent.to).toBe(home);
@@ -103,7 +103,7 @@ describe('AWS', () => {
     const browser = new Browser();
     const home = site.visit(browser) ?? '';
     // "In subsequent responses, […] the duration of stickiness configured on the load balancer are reset."
-    for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++) {
+    for (let visit = 0; visit < 5; visit++) {
       site.nowMs += 50 * seconds;
       expect(site.visit(browser)).toBe(home);
     }
@@ -120,9 +120,9 @@ test('pins an address for three hours after its last use, like sessionAffinity C
   const site = new Site([{ kind: 'ip', idleMs: 10_800 * seconds, bits4: 32, bits6: 128 }]);
   // "connections from a particular client are passed to the same Pod each time"
   const home = site.visit(new Browser('192.0.2.7'));
-  for (let affinityRequest = 0; affinityRequest < 10; affinityRequest++) {
+  for (let visit = 0; visit < 10; visit++) {
     site.nowMs += 2 * hours;
-    expect(site.visit(new Browser('192.0.2.7', { 'user-agent': `${affinityRequest}` }))).toBe(home);
+    expect(site.visit(new Browser('192.0.2.7', { 'user-agent': `${visit}` }))).toBe(home);
   }
   // "maximum session sticky time […] 10800, which works out to be 3 hours"
   site.nowMs += 3 * hours;

@@ -56,6 +56,7 @@ export function nodeCandidates(
   const { view } = table;
   const open: readonly string[] = openTo(table, assignment?.versionSlot ?? null);
   const { main, shift } = placementRingOf(view).rules;
+  // `serve` takes new users, `drain` keeps the users that it has, and `off` gives them up.
   const modeOf = (member: Member): UpstreamCandidate['mode'] => {
     if (open.includes(member.id)) return 'serve';
     if (!acceptsNewSessions(view, member.id)) return 'off';
@@ -63,7 +64,8 @@ export function nodeCandidates(
     // These users change over together, even while a slow start still moves sessions.
     if (versionSlot === shift?.from && main === shift.to) return 'off';
     if (assignment === null) return 'drain';
-    return assignment.isDrawn && !isClosed(versionSlot) ? 'drain' : 'off';
+    if (isClosed(versionSlot)) return 'off';
+    return assignment.isDrawn ? 'drain' : 'off';
   };
   return known.map((name): UpstreamCandidate => {
     const member = view.members[name];

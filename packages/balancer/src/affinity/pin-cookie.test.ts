@@ -122,8 +122,7 @@ test('gives each pool of a host its own cookie', () => {
   const browser = new Browser();
   const [shop, blog] = [new Site([insert], { name: 'shop' }), new Site([insert], { name: 'blog' })];
   const homes = [shop.visit(browser), blog.visit(browser)];
-  for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++)
-    expect([shop.visit(browser), blog.visit(browser)]).toEqual(homes);
+  for (let visit = 0; visit < 5; visit++) expect([shop.visit(browser), blog.visit(browser)]).toEqual(homes);
   expect(browser.cookies(shop.nowMs)).toMatch(/^limpet-shop=[\w-]{36}; limpet-blog=[\w-]{36}$/);
   browser.storeCookie(browser.cookies(shop.nowMs).replace(/^limpet-shop=([\w-]{36}).*/, 'limpet-blog=$1'), shop.nowMs);
   expect(blog.send(browser).choice).toMatchObject({ broken: { why: 'gone' } });

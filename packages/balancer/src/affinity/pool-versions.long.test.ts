@@ -99,8 +99,7 @@ describe.each([
     expect(versionAt(away)).toBe('v2');
     // Following the link again keeps the user on the same upstream.
     site.openPinLink(user, 'v2');
-    for (let affinityRequest = 0; affinityRequest < 10; affinityRequest++)
-      expect(site.send(user).choice).toMatchObject({ name: away, by: 'link' });
+    for (let visit = 0; visit < 10; visit++) expect(site.send(user).choice).toMatchObject({ name: away, by: 'link' });
     expect(versionAt(site.visit(other))).toBe('main');
     site.set(away ?? '', { health: 'down' });
     const next = ['c1', 'c2'].find((name) => name !== away);

@@ -39,7 +39,7 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
       const home = site.visit(browser);
       homes.add(home);
       if (home !== null) site.set(home, { inFlight: 90 });
-      for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++) expect(site.visit(browser)).toBe(home);
+      for (let visit = 0; visit < 5; visit++) expect(site.visit(browser)).toBe(home);
       if (home !== null) site.set(home, { inFlight: 0 });
     }
     expect([...homes].sort()).toEqual(['n1', 'n2', 'n3']);
@@ -108,13 +108,13 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
     const browser = new Browser();
     const first = site.send(browser);
     first.respond();
-    for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++) expect(site.send(browser).at).toBe(first.at);
+    for (let visit = 0; visit < 5; visit++) expect(site.send(browser).at).toBe(first.at);
     site.set('shop', { addresses: [a, b, c, d].filter((address) => address !== first.at) });
     const moved = site.send(browser);
     expect(moved.choice).toMatchObject({ name: 'shop', broken: { from: 'shop', why: 'gone' } });
     moved.respond();
     site.set('shop', { addresses: [d, c, b, a] });
-    for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++)
+    for (let visit = 0; visit < 5; visit++)
       expect(site.send(browser)).toMatchObject({ at: moved.at, choice: { broken: null } });
   });
 

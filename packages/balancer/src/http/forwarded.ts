@@ -65,10 +65,6 @@ export function describeClient(
   return `${client} ${port} ${protocolOf(isSecure, claimed, isProxy)}`;
 }
 
-/** The address in what `describeClient` has returned. */
-export const clientAddressOf = ({ client }: { readonly client: string }): string =>
-  client.slice(0, client.indexOf(' '));
-
 /** The client's address: the nearest hop that is not a trusted proxy. */
 export function clientOf(peer: string, rawHeaders: readonly string[], isTrusted: TrustedProxies): string {
   if (!isTrusted(peer)) return peer;

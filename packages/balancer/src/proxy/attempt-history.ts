@@ -14,7 +14,7 @@ export class AttemptHistory {
   #retries = 0;
   #failovers = 0;
   #runs = 0;
-  #queuedMs: number | null = null;
+  #waitedMs: number | null = null;
   #prior: PriorResponse | null = null;
   #mayRun = false;
   #isRetry = false;
@@ -35,8 +35,8 @@ export class AttemptHistory {
   }
 
   /** How long the attempts have waited in the balancer before they were sent to a node. Null: none has gone to a node. */
-  get queuedMs(): number | null {
-    return this.#queuedMs;
+  get waitedMs(): number | null {
+    return this.#waitedMs;
   }
 
   /** Failed attempts that an upstream may have run. */
@@ -75,8 +75,8 @@ export class AttemptHistory {
     this.#node = node;
   }
 
-  countQueued(ms: number): void {
-    this.#queuedMs = (this.#queuedMs ?? 0) + ms;
+  countWait(ms: number): void {
+    this.#waitedMs = (this.#waitedMs ?? 0) + ms;
   }
 
   /** The last node has not failed, so the next attempt counts neither as a retry nor as a failover. */

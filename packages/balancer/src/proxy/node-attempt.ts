@@ -25,7 +25,7 @@ export class NodeAttempt extends Attempt {
 
   override started(controller: ExchangeController): void {
     this.#sentMs = performance.now();
-    this.#request.attempts.countQueued(this.#sentMs - this.#request.unsentSinceMs);
+    this.#request.attempts.countWait(this.#sentMs - this.#request.unsentSinceMs);
     if (!this.isDone) this.#period = this.#overload.enter();
     super.started(controller);
   }

@@ -16,7 +16,6 @@ import { hasHungUp } from '../connection/closing.ts';
 import { exceptions } from '../connection/exceptions.ts';
 import type { Downstream } from '../http/downstream.ts';
 import { sendInPieces, sendPage } from '../http/downstream.ts';
-import { clientAddressOf } from '../http/forwarded.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestBody } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
@@ -88,21 +87,15 @@ export interface Upgrade {
 /** Called once, when the response has been written. */
 export type OnRequestEnd = (request: ProxyRequest, end: FinalResult) => void;
 
+/** What a request does next. The result of an attempt stands for the stage that concludes it. */
+type RequestStage = 'admit' | 'choose' | 'send' | AttemptResult;
+
 const done: FinalResult = { kind: 'done' };
 const cut: FinalResult = { kind: 'cut' };
 
 /**
- * One request from its parsed head to its response, in either lane and to any kind of upstream. `forward` runs the retry loop. Callbacks
+ * One request from its parsed head to its response, in either lane and to any kind of upstream. `#run` shows its whole way. Callbacks
  * drive it, so that a request that waits for nothing but its response needs no promise. An exception ends this request only.
- *
- * ```text
- *            Router.admit             Router.choose, send           attemptEnded, Router.served
- * admitting ─────────────▶ choosing ──────────────────────▶ sent ─────────────────────────────▶ ended
- *                             ▲                               │
- *                             └─── Router.failed gives null ──┘
- * ```
- *
- * Each step may wait, or end the request with an error page. `#advance` takes its result and begins the next step.
  */
 export class ProxyRequest {
   idBytes = newRequestId();
@@ -143,7 +136,7 @@ export class ProxyRequest {
   #affinityRequest: AffinityRequest | null = null;
   /** How much longer Limpet may make the request wait, over all its attempts. */
   #waitMs: number;
-  #state: 'admitting' | 'choosing' | 'sent' | 'ended' = 'admitting';
+  #state: 'admitting' | 'forwarding' | 'ended' = 'admitting';
   #router: Router | null = null;
   #releaseRetry: (() => void) | null = null;
   #isEventStream = false;
@@ -226,18 +219,36 @@ export class ProxyRequest {
   /** `onEnd` may be called before this returns. */
   forward(router: Router): void {
     this.#router = router;
-    try {
-      this.#advance(router.admit());
-    } catch (error) {
-      this.#fail(error);
-    }
+    this.#resume('admit');
   }
 
   /** Called once for each attempt. Never throws. */
   attemptEnded(result: AttemptResult): void {
+    this.#resume(result);
+  }
+
+  /** The way of a request, from top to bottom. Each stage may wait, or end the request with a response or an error page. */
+  #run(stage: RequestStage): void {
+    switch (stage) {
+      case 'admit':
+        this.#advance(this.router.admit(), 'choose');
+        break;
+      case 'choose':
+        this.#advance(this.#choose(), 'send');
+        break;
+      case 'send':
+        this.attempts.begin(this.router.chosen);
+        this.router.send();
+        break;
+      default:
+        // The attempt has ended. Unless that ends the request, another one follows.
+        this.#advance(this.#conclude(stage), 'choose');
+    }
+  }
+
+  #resume(stage: RequestStage): void {
     try {
-      this.#releaseRetry?.();
-      this.#advance(this.#conclude(result));
+      this.#run(stage);
     } catch (error) {
       this.#fail(error);
     }
@@ -248,25 +259,24 @@ export class ProxyRequest {
     return this.#router;
   }
 
-  /** Continues with the result of the current state. */
-  #advance(step: ForwardStep): void {
+  /** Ends the request with the result of a stage, or goes on to the next one. */
+  #advance(step: ForwardStep, next: RequestStage): void {
     if (this.#state === 'ended') return;
-    if (step instanceof Promise) this.#await(step);
+    if (step instanceof Promise) this.#await(step, next);
     else if (step !== null) this.end(step);
     else if (this.isUnwanted) this.end(this.#withoutResponse);
-    else if (this.#state === 'choosing') this.#send();
-    else this.#choose();
+    else this.#run(next);
   }
 
-  #await(step: Promise<FinalResult | null>): void {
-    step.then((end) => this.#advance(end)).catch((error: unknown) => this.#fail(error));
+  #await(step: Promise<FinalResult | null>, next: RequestStage): void {
+    step.then((end) => this.#advance(end, next)).catch((error: unknown) => this.#fail(error));
   }
 
-  #choose(): void {
+  #choose(): ForwardStep {
     if (this.#state === 'admitting') this.#services.retries.underWay += 1;
     else this.router.release();
-    this.#state = 'choosing';
-    this.#advance(this.attempts.isRetry ? this.#chooseAgain() : this.router.choose());
+    this.#state = 'forwarding';
+    return this.attempts.isRetry ? this.#chooseAgain() : this.router.choose();
   }
 
   async #chooseAgain(): Promise<FinalResult | null> {
@@ -276,14 +286,8 @@ export class ProxyRequest {
     return this.router.choose();
   }
 
-  #send(): void {
-    const { router } = this;
-    this.attempts.begin(router.chosen);
-    this.#state = 'sent';
-    router.send();
-  }
-
   #conclude(result: AttemptResult): ForwardStep {
+    this.#releaseRetry?.();
     switch (result.kind) {
       case 'buffered':
         if (result.head.size > usualHeadBytesMax)
@@ -461,14 +465,6 @@ export class ConnectionCache {
   #routed: SessionId | null = null;
   #primary: Member | null = null;
   #internal: InternalLines | null = null;
-  #client = '';
-  #address = '';
-
-  addressOf(head: RequestHead): string {
-    if (head.client !== this.#client) this.#address = clientAddressOf(head);
-    this.#client = head.client;
-    return this.#address;
-  }
 
   /** The session ids in the request whose signature is valid. */
   sessionsOf(

@@ -24,6 +24,6 @@ export interface RoutedRequest {
     readonly node: string | null;
     readonly retries: number;
     readonly failovers: number;
-    readonly queuedMs: number | null;
+    readonly waitedMs: number | null;
   };
 }

@@ -63,7 +63,7 @@ export class Traffic {
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null) return;
     if (route.isDroppedWrite) counts.counters.droppedWrites += 1;
-    if (route.attempts.queuedMs !== null) counts.counters.queueWait.record(route.attempts.queuedMs);
+    if (route.attempts.waitedMs !== null) counts.counters.queueWait.record(route.attempts.waitedMs);
     if (route.attempts.retries === 0) return;
     counts.counters.retries += route.attempts.retries;
     counts.counters.failovers += route.attempts.failovers;

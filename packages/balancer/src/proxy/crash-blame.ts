@@ -1,0 +1,212 @@
+import {
+  CrashSuspects,
+  type CrashTrial,
+  decideSuspicion,
+  implicatesRequest,
+  isUnreportedCrash,
+  type RequestId,
+  type SuspectStatus,
+  type Suspicion,
+  shortHash,
+} from '@limpet/core';
+import type { RequestHead } from '../http/request-head.ts';
+import { type CrashQuarantine, holdPermit } from '../limits/concurrency.ts';
+import { quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
+import { warnRateLimited } from '../log/log.ts';
+import type { NodeConnections } from '../upstream/upstream-connections.ts';
+import type { ForwardStep, ProxyRequest, RequestServices } from './request.ts';
+import type { FinalResult } from './results.ts';
+
+export interface BlameContext extends RequestServices {
+  readonly suspects: CrashSuspects;
+  readonly quarantine: CrashQuarantine;
+}
+
+/** The `CrashSuspects.hash` of the request's route. */
+export function routeHashOf(head: Pick<RequestHead, 'method' | 'path' | 'pathBytes'>): number {
+  const { method, pathBytes } = head;
+  if (pathBytes === undefined) return CrashSuspects.hash(CrashSuspects.route(method, head.path));
+  return CrashSuspects.hashBytes(method, pathBytes.source.bytes, pathBytes.from, pathBytes.to);
+}
+
+/** Records a response of the app, which speaks for its route at this and later crashes. */
+export function recordServed(suspects: CrashSuspects, { head, session }: ProxyRequest): void {
+  if (suspects.isEmpty) suspects.recordAnswered(routeHashOf(head));
+  else suspects.served(CrashSuspects.route(head.method, head.path), session);
+}
+
+/** What the crashes of workers mean for one request: whether it may run, and whether it may have caused them. Most requests never need one. */
+export class CrashBlame {
+  readonly #context: BlameContext;
+  readonly #request: ProxyRequest;
+  /** Workers that died while they ran this request. */
+  #deaths = 0;
+  /** Addresses of the workers that this request may have crashed. */
+  #ended: readonly string[] = [];
+  /** Number of deaths that it certainly did not cause. */
+  #cleared = 0;
+  #releaseQuarantine: (() => void) | null = null;
+  /** The request has been in the crash quarantine, so all further attempts must be too. */
+  #isSerial = false;
+  /** Set if the request tests whether a refusal is still needed. */
+  #trial: CrashTrial | null = null;
+  #trialTimer: NodeJS.Timeout | undefined;
+
+  constructor(context: BlameContext, request: ProxyRequest) {
+    this.#context = context;
+    this.#request = request;
+  }
+
+  /** What `decideRetry` has to know of the deaths. */
+  get counts(): { readonly deaths: number; readonly suspected: number; readonly cleared: number } {
+    return { deaths: this.#deaths, suspected: this.#ended.length, cleared: this.#cleared };
+  }
+
+  /** Before the first attempt: lets the request go on, sends it through the crash quarantine, or refuses it. */
+  admit(): ForwardStep {
+    const standing = this.#standing;
+    if (standing.kind === 'free') return null;
+    if (standing.kind === 'refused') return this.#tryOrRefuse(standing);
+    const { waitLeftMs } = this.#request;
+    const waitMs = standing.isCertain ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2);
+    return this.#enterQuarantine(waitMs).then((isIn) => {
+      // The requests before it in the quarantine may have crashed more workers.
+      const now = this.#standing;
+      if (now.kind === 'refused') return this.#tryOrRefuse(now);
+      return isIn || !standing.isCertain ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED');
+    });
+  }
+
+  /** After the pause, and while all nodes serve, one request is let through as a trial. */
+  #tryOrRefuse({ why, forMs }: SuspectStatus & { readonly kind: 'refused' }): FinalResult | null {
+    const { suspects, cluster, log } = this.#context;
+    if (forMs === 0 && cluster.isWhole) {
+      this.#trial = suspects.beginTrial(this.#route, this.#request.session, performance.now());
+      this.#isSerial = true;
+      return null;
+    }
+    const whom = why === 'route' ? 'everybody' : 'its session';
+    const text = `requests like one that crashed workers are refused to ${whom}, until a trial request succeeds or you restart the app`;
+    warnRateLimited(log, `refused to ${whom}`, requesterOf(this.#request), text);
+    const retryAfter = Math.max(1, Math.ceil(forMs / 1000));
+    return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter };
+  }
+
+  get #standing(): SuspectStatus {
+    return this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
+  }
+
+  get #route(): string {
+    return CrashSuspects.route(this.#request.head.method, this.#request.head.path);
+  }
+
+  /** Whether another attempt may begin. A suspected request stays in the crash quarantine for all of them, also after a 421. */
+  async admitRetry(isSerial: boolean): Promise<boolean> {
+    if (!isSerial && !this.#isSerial) return true;
+    return (await this.#enterQuarantine()) && (this.#trial !== null || this.#standing.kind !== 'refused');
+  }
+
+  async #enterQuarantine(waitMs = this.#request.waitLeftMs): Promise<boolean> {
+    const { cluster, quarantine } = this.#context;
+    const request = this.#request;
+    const keptMs = request.waitLeftMs - waitMs;
+    // A suspected request does not hold back the others of its user.
+    request.sessionPermit?.place.withdraw();
+    const release = await request.waitFor(quarantine.acquire(waitMs));
+    if (release === null) return false;
+    if (!(await request.waitUntil(() => cluster.isWhole, Math.max(0, request.waitLeftMs - keptMs)))) {
+      release();
+      return false;
+    }
+    this.#isSerial = true;
+    this.#releaseQuarantine = holdPermit(release, quarantineHoldMs);
+    return true;
+  }
+
+  leaveQuarantine(): void {
+    this.#releaseQuarantine?.();
+    this.#releaseQuarantine = null;
+  }
+
+  /** A stream may never end, so a trial has succeeded when its worker has survived for a while. */
+  onResponseBegun(): void {
+    if (this.#trial !== null) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
+  }
+
+  onServed(): void {
+    this.#trial?.succeed();
+  }
+
+  onBroken(): void {
+    clearTimeout(this.#trialTimer);
+  }
+
+  /** A crash counts against the request that was running, although nobody waits for its response. */
+  onAbandoned(upstream: NodeConnections): void {
+    const onDeath = async (): Promise<void> => {
+      if ((await this.#recordDeath(upstream)) === 'alone') this.reportCulprit();
+    };
+    upstream.interruptions.countAbandoned(() => void onDeath(), performance.now());
+  }
+
+  /** The worker has died while it may have run this request. Returns how suspect the request is for another attempt. */
+  async onDeath(upstream: NodeConnections): Promise<Suspicion> {
+    const suspicion = await this.#recordDeath(upstream);
+    // A retry of a trial request would crash a second worker.
+    return this.#trial !== null && implicatesRequest(suspicion) ? 'alone' : suspicion;
+  }
+
+  async #recordDeath(upstream: NodeConnections): Promise<Suspicion> {
+    const death = this.#context.cluster.deathOf(upstream.member);
+    const running = isUnreportedCrash(death) ? await upstream.interruptions.count() : 0;
+    const found = decideSuspicion(death, this.#request.id, running);
+    const suspicion = implicatesRequest(found) ? this.#recordCrash(found, upstream.address, death?.thrower) : found;
+    this.#deaths += 1;
+    if (implicatesRequest(suspicion)) this.#ended = [...this.#ended, upstream.address];
+    else if (suspicion === 'none') this.#cleared += 1;
+    return suspicion;
+  }
+
+  /**
+   * Where requests on the same route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else
+   * ran on that worker. `ended`: the worker's address. `thrower`: the request whose code ended it, if the worker could tell.
+   */
+  #recordCrash(suspicion: Suspicion, ended: string, thrower: RequestId | undefined): Suspicion {
+    const { suspects, eventStreams } = this.#context;
+    const { id, session, down } = this.#request;
+    const isAnswered = !this.#isSerial && suspects.isAnswered(this.#route);
+    const isSingledOut = suspicion === 'alone' || thrower === id;
+    // An event stream is open at every crash.
+    const isBystander = !isSingledOut && (thrower !== undefined || eventStreams.has(down));
+    // The only open request may have waited for its database while a timer ended the worker.
+    const isCertain = this.#isSerial || (thrower === id && !isAnswered);
+    if (!isBystander) suspects.recordCrash(this.#route, session, { ended, isCertain }, performance.now());
+    if (!isAnswered) return suspicion;
+    return suspicion === 'alone' ? 'among' : 'unsure';
+  }
+
+  /** Delays the error page until the cluster has recovered, so that a client in a loop cannot crash nodes faster than they restart. */
+  async untilRecovered(): Promise<void> {
+    this.reportCulprit();
+    const { cluster } = this.#context;
+    await this.#request.waitUntil(() => cluster.isWhole);
+  }
+
+  reportCulprit(): void {
+    const who = requesterOf(this.#request);
+    this.#context.log.warn({ ...who, ended: this.#ended }, 'a request may have ended the node that ran it');
+  }
+
+  /** The request is over. */
+  close(): void {
+    if (this.#ended.length > 0)
+      this.#context.suspects.restartPause(this.#route, this.#request.session, performance.now());
+    clearTimeout(this.#trialTimer);
+    this.#trial?.end(performance.now());
+    this.leaveQuarantine();
+  }
+}
+
+/** Identifies the request in the log without revealing the session id. */
+const requesterOf = ({ id, session }: ProxyRequest): { readonly request: RequestId; readonly session?: string } =>
+  session === null ? { request: id } : { request: id, session: shortHash(session) };
