@@ -10,7 +10,7 @@ let child = null;
 const timer = setInterval(() => {
   if ((process.env.NODE_APP_INSTANCE ?? '0') !== '0') return stop();
   child ??= spawn('flock', ['--no-fork', lock, ...command], { stdio: 'inherit' }).on('exit', (code, signal) => {
-    if (!child.killed) console.error(`the background worker has ended (${signal ?? `exit ${code}`})`);
+    if (!child.killed) process.stderr.write(`the background worker has ended (${signal ?? `exit ${code}`})\n`);
     child = null;
   });
 }, 1000);
