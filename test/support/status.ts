@@ -33,7 +33,12 @@ export interface StatusJson {
     readonly requests: number;
     readonly errors: number;
   }[];
-  readonly rollout: { readonly stage?: string; readonly moved: number } | null;
+  readonly rollout: {
+    readonly from: string;
+    readonly to: string;
+    readonly stage?: string;
+    readonly moved: number;
+  } | null;
   readonly lastRecall: { readonly version: string; readonly why: string } | null;
   readonly appFile: string | null;
   readonly exceptions: number;
