@@ -117,9 +117,7 @@ export class ClientDownstream implements Downstream {
   #mayPersist(status: number, lines: readonly string[]): boolean {
     const { httpVersion, headers, method } = this.#request;
     if (httpVersion === '1.1') return true;
-    // Node's parser has to agree, or it reads no further request. Alone it would also obey `Proxy-Connection`.
-    if (!this.#response.shouldKeepAlive || !connectionTokens(headers.connection ?? '').includes('keep-alive'))
-      return false;
+    if (!connectionTokens(headers.connection ?? '').includes('keep-alive')) return false;
     return method === 'HEAD' || status === 204 || status === 304 || HeaderLines.ofList(lines).has('content-length');
   }
 
