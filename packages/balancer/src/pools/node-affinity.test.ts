@@ -113,7 +113,7 @@ test.each([
   const [port, cluster] = await serve((url) => (url === '/login' ? sealed : {}), { nodes });
   await raw(port, get('/'));
   if (nodes > 1) cluster.publishWithout(cluster.view.ring.slice(1));
-  cluster.tell({ kind: 'probe', node: 'n1' as NodeId, sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   const { head } = await raw(port, get(path));
   const { view } = cluster;
@@ -198,7 +198,7 @@ test('keeps a pinned user at the node when another version starts, and sets no c
   const members = { ...view.members, [id]: { id, incarnation, arm: 1 } };
   cluster.tell({ ...cluster.welcome, versions });
   cluster.publish({ ...view, number: view.number + 1, ring: [...view.ring, id], members });
-  cluster.tell({ kind: 'probe', node: id, sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   const response = await raw(port, get('/', showing(cookiesOf(head))));
   expect([response.body, cookiesOf(response.head)]).toEqual([body, []]);

@@ -45,7 +45,7 @@ test('returns a user to the upstream that began the session, also through anothe
     expect((await raw(b1, get('/cart', cookie))).body).toBe(first.body);
     await until(() => cluster.told.filter(({ kind }) => kind === 'pins').length > user);
     // The link is ordered, so the probe's result proves that earlier messages have arrived.
-    other.tell({ kind: 'probe', node: 'n1' as never, sequence: user });
+    other.tell({ kind: 'probe', sequence: user });
     await other.until('probed', user + 1);
     expect((await raw(b2, get('/cart', cookie))).body).toBe(first.body);
   }
@@ -141,7 +141,7 @@ test('keeps each user at the address that has the session when one name has thre
   const addresses = programs.map((program) => `127.0.0.1:${program.port}`);
   const state = { pool: 'default', name: 'shop', mode: 'serve', health: 'up', warmth: 1, places: null } as const;
   cluster.tell({ kind: 'upstreams', states: [{ ...state, addresses }] });
-  cluster.tell({ kind: 'probe', node: 'n1' as never, sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   const homes = new Set<string>();
   for (let user = 0; user < spreadDraws; user++) {

@@ -226,7 +226,7 @@ test('makes a request wait while its upstream is at the request limit', async ()
   };
   cluster.tell({ kind: 'upstreams', states: [state] });
   // The link is ordered, so the probe's result proves that earlier messages have arrived.
-  cluster.tell({ kind: 'probe', node: cluster.view.ring[0] ?? ('n1' as never), sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   const responses = [1, 2, 3].map(() => raw(port, get('/')));
   await until(() => waiting.length === 2);
@@ -244,7 +244,7 @@ test('gives the next permit to the second waiting request when the first has lef
   const [port, cluster] = await rig.serve([poolOf([n1])], { welcome: { deadlineMs: 600_000 } });
   const state = { pool: 'default', name: 'n1', mode: 'serve', health: 'up', warmth: 1 } as const;
   cluster.tell({ kind: 'upstreams', states: [{ ...state, addresses: [`127.0.0.1:${n1.port}`], places: 1 }] });
-  cluster.tell({ kind: 'probe', node: 'n1' as never, sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   /** Once later requests have their responses, the earlier ones have been read. */
   const settle = async (): Promise<void> => {
@@ -282,7 +282,7 @@ test('avoids an upstream that is down, tries them if all are, and responds with 
       }),
     );
     cluster.tell({ kind: 'upstreams', states });
-    cluster.tell({ kind: 'probe', node: 'n1' as never, sequence });
+    cluster.tell({ kind: 'probe', sequence });
     await cluster.until('probed', sequence);
   };
   await tell(['down', 'up'], 1);

@@ -255,7 +255,7 @@ describe('refused responses and placement', () => {
   test('responds with 503 and Retry-After at the deadline when no node is ready', async () => {
     const port = await startWith(() => (_, response) => void response.end(), 1, 100);
     cluster.publishWithout([n1]);
-    cluster.tell({ kind: 'probe', node: n1, sequence: 1 });
+    cluster.tell({ kind: 'probe', sequence: 1 });
     await cluster.until('probed');
     const response = await raw(port, get('/'));
     expect(response.status).toBe(503);
@@ -269,7 +269,7 @@ describe('refused responses and placement', () => {
       response.end();
     });
     cluster.publishWithout([n1], [killed(n1)]);
-    cluster.tell({ kind: 'probe', node: n1, sequence: 7 });
+    cluster.tell({ kind: 'probe', sequence: 7 });
     await cluster.until('probed');
     expect(cluster.told.find((message) => message.kind === 'probed')).toEqual({
       kind: 'probed',

@@ -123,7 +123,7 @@ test('moves an authenticating client off an upstream that takes no new users, an
     }),
   );
   cluster.tell({ kind: 'upstreams', states });
-  cluster.tell({ kind: 'probe', node: 'n1' as never, sequence: 1 });
+  cluster.tell({ kind: 'probe', sequence: 1 });
   await cluster.until('probed');
   expect(await ask()).toMatch(/^n\d nobody$/);
   const next = await ask('Authorization: NTLM anna');
