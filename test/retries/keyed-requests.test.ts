@@ -46,8 +46,9 @@ describe('a request with an Idempotency-Key', () => {
     const before = await runs();
     for (let again = 0; again < 3; again += 1) {
       const repeated = await send('/count', keyed('a'));
-      const { 'limpet-request': own, connection, ...head } = repeated.headers;
-      const { 'limpet-request': firstOwn, connection: _, ...firstHead } = first.headers;
+      // Whether the worker is busy is no part of the stored response.
+      const { 'limpet-request': own, 'limpet-busy': _isBusy, connection, ...head } = repeated.headers;
+      const { 'limpet-request': firstOwn, connection: _, 'limpet-busy': _wasBusy, ...firstHead } = first.headers;
       expect([repeated.status, head, repeated.body]).toEqual([201, firstHead, first.body]);
       expect(own).not.toBe(firstOwn);
       // The worker ends the connection: the balancer must not send another request into that.

@@ -1,8 +1,8 @@
 import { nodeIdAt } from '@limpet/core';
 import { encode } from '@limpet/session';
-import { describe, expect, test } from 'vitest';
+import { assert, describe, expect, test } from 'vitest';
 import type { LogMembers } from './members.ts';
-import { begin, engineOf, read, started } from './requests.ts';
+import { begin, changeOf, engineOf, nextRequest, read, started } from './requests.ts';
 
 const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
 const ann = encode('user', 'ann');
@@ -32,6 +32,28 @@ describe('ending all sessions of a user', () => {
     members.publish([n1, n2]);
     await ending;
     expect(await signedIn()).toEqual(onlyBob);
+  });
+
+  test('reaches a session that gets a new id while the search runs', async () => {
+    const members = started([n1]);
+    const ids = await Promise.all([1, 2].map(() => begin(members, n1, { user: 'ann' })));
+    const engine = engineOf(members, n1);
+    const ending = engine.endAll('user', ann);
+    const old = ids.find((id) => engine.survey.record(id)?.deleted === false);
+    assert(old !== undefined);
+    const [id, request] = [engine.mint(old), nextRequest()];
+    void engine.open(old, request);
+    const input = { ...changeOf({ user: 'ann' }), bury: old };
+    expect(engine.commit(engine.create(id, request), request, input)).toEqual({ kind: 'safe' });
+    for (const one of [old, id]) engine.close(one, request);
+    await ending;
+    for (const one of [...ids, id]) expect(await read(members, one)).toBeNull();
+  });
+
+  test('fails at the deadline when a member hangs', async () => {
+    const members = started([n1, n2], { deadlineMs: 200 });
+    members.kill(n2);
+    await expect(engineOf(members, n1).endAll('user', ann)).rejects.toMatchObject({ code: 'LIMPET_DEADLINE' });
   });
 
   test('fails at the deadline while a member is in an older view, and succeeds afterwards', async () => {

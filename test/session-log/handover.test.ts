@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
 import { begin, changeOf, engineOf, increment, nextRequest, read, started } from './requests.ts';
 
-const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
+const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
 
 /** Two requests run on a session at n1. */
 async function running() {
@@ -27,6 +27,31 @@ describe('a handover', () => {
     members.advance(5_000);
     expect(await verdict).toEqual({ kind: 'unknown', why: 'deadline' });
     expect(await former.safe(held, second)).toMatchObject({ kind: 'unknown' });
+  });
+
+  test.each([
+    ['confirms it', { kind: 'safe' }],
+    ['stays silent', { kind: 'unknown', why: 'deadline' }],
+  ])('holds a read behind a forwarded change, and gives both one verdict if the new primary %s', async (_, verdict) => {
+    const { members, former, held, first, second, only } = await running();
+    const view = members.publish([n2], [n1], only(n1));
+    const verdicts = [former.commit(held, first, changeOf({ n: 2 })), former.safe(held, second)];
+    expect(verdicts[1]).toBeInstanceOf(Promise);
+    if (verdict.kind === 'safe') engineOf(members, n2).enter(view);
+    else members.advance(5_000);
+    expect(await Promise.all(verdicts)).toEqual([verdict, verdict]);
+  });
+
+  test('commits a forwarded change at the next primary when the new one dies before it has read it', async () => {
+    const { members, id, former, held, first, only } = await running();
+    members.start(n3);
+    members.publish([n2], [n1], only(n1));
+    const verdict = former.commit(held, first, changeOf({ n: 2 }));
+    members.kill(n2);
+    members.publish([n3], [n1]);
+    expect(await verdict).toEqual({ kind: 'safe' });
+    members.advance(2_000);
+    expect(await read(members, id)).toEqual({ n: 2 });
   });
 
   test('refuses a late change of an attribute that a request uses at the new primary', async () => {

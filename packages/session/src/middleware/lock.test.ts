@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { UntypedSession } from '../request/request-harness.test-suite.ts';
-import { lock, waitersMax } from './lock.ts';
+import { lock, waitersMax, waitMsDefault } from './lock.ts';
 import { session } from './middleware.ts';
 import { lingerMs } from './response.ts';
 
@@ -147,6 +147,26 @@ test('releases the lock after a while when the client had left and the handler n
     vi.useRealTimers();
   }
   expect(await ask('/behind')).toBe('200 in');
+});
+
+test('refuses a request that has waited too long with 503, and never runs its handler', async () => {
+  const get = await start();
+  const first = get('/add');
+  await entered(1);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  const late = get('/add');
+  try {
+    while (!timers.mock.calls.some(([, ms]) => ms === waitMsDefault)) await new Promise(setImmediate);
+    vi.advanceTimersByTime(waitMsDefault);
+  } finally {
+    timers.mockRestore();
+    vi.useRealTimers();
+  }
+  expect(await late).toBe('503 LIMPET_ROUTE_LOCKED');
+  letGo();
+  expect(await first).toBe('200 1');
+  expect(inside).toEqual([]);
 });
 
 test('refuses more waiters than the limit with 503, and serves the others', async () => {

@@ -8,7 +8,7 @@ import { refuseRequest } from './refusal.ts';
 import { lingerMs, onHead } from './response.ts';
 
 /** How long a request waits for the lock outside a cluster. */
-const waitMsDefault = 10_000;
+export const waitMsDefault = 10_000;
 /** Requests of one session that wait for one lock. */
 export const waitersMax = 100;
 
