@@ -1,6 +1,7 @@
+import { hash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { configDefaults, defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { hangMs } from './test/support/wait-until.ts';
@@ -14,35 +15,41 @@ delete process.env.NODE_EXTRA_CA_CERTS;
 const temporary = realpathSync(tmpdir());
 process.env.TMPDIR = temporary.length > 40 ? realpathSync('/tmp') : temporary;
 
-/** Node itself loads the built packages. Vitest would transform them again for each test file, and their calls would be slower. */
-const server = { deps: { external: [/\/packages\/[^/]+\/dist\//] } };
+/** Node itself loads the built packages. Vitest would transform them again for each test file, and their counts of coverage would fit no source map. */
+const server = { deps: { external: [/\/packages\/[^/]+\/(dist|bundle)\//] } };
 
-/** Replaces a package's source file by its built one. That saves transforming it. */
-const builtSources: Plugin = {
+/** These scripts build first. Any other run of unit tests reads the source, so that it needs no build after an edit. */
+const script = process.env.npm_lifecycle_event ?? '';
+const isJustBuilt = ['test', 'test:all', 'coverage'].includes(script);
+
+/** Replaces a package's source file by its built one, in the imports of the files in `folder`. That saves transforming it. */
+const builtSources = (folder: string): Plugin => ({
   name: 'built-sources',
   enforce: 'pre',
   resolveId(source, importer) {
-    if (importer === undefined || !source.startsWith('.')) return null;
+    if (!importer?.startsWith(join(import.meta.dirname, folder)) || !source.startsWith('.')) return null;
     const file = resolve(dirname(importer), source);
     const built = file.replace(/(\/packages\/[^/]+)\/src\/(.+)\.ts$/, '$1/dist/$2.js');
     return built !== file && existsSync(built) ? built : null;
   },
-};
+});
 
-/** `npm test` and `npm run test:all` build first. Any other run of unit tests reads the source, so that it needs no build after an edit. */
-const isJustBuilt = ['test', 'test:all'].includes(process.env.npm_lifecycle_event ?? '');
+/**
+ * The signs of a file that fakes, watches or changes what a whole process shares: timers, clocks, modules, globals, the events of `process`,
+ * and the schema that `session()` has declared. Whatever an earlier file has left running would meet it, so it gets a process of its own.
+ */
+const processWide =
+  /\bvi\s*\.(?!fn\b|waitFor\b|waitUntil\b)|\bglobalThis\b|\bprocess\.(on|once|chdir|getActiveResourcesInfo)\(|\bonce\(process,|\bschema: \d/;
 
-/** A mocked module, and the schema that `session()` has declared, stay in their process, so these files cannot share one. */
-const isolated = readdirSync(join(import.meta.dirname, 'packages'))
-  .map((name) => `packages/${name}/src`)
-  .flatMap((folder) =>
-    readdirSync(join(import.meta.dirname, folder), { recursive: true }).map((file) => `${folder}/${file}`),
-  )
-  .filter(
-    (file) =>
-      file.endsWith('.test.ts') &&
-      /vi\.mock\(|\bschema: \d/.test(readFileSync(join(import.meta.dirname, file), 'utf8')),
-  );
+/** The test files in this folder that show these signs. A file with another suffix has its own process anyway. */
+const findTests = (folder: string, signs: RegExp): string[] =>
+  readdirSync(join(import.meta.dirname, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory())
+      return /^(node_modules|dist|bundle|fixtures)$/.test(entry.name) ? [] : findTests(path, signs);
+    const isPlainTest = /(?<!\.more|\.long)\.test\.ts$/.test(path);
+    return isPlainTest && signs.test(readFileSync(join(import.meta.dirname, path), 'utf8')) ? [path] : [];
+  });
 
 /** The tests of these folders need more than CI has, such as a browser or the npm registry. Each is a part of `npm run test:all`. */
 const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 'service'];
@@ -60,9 +67,11 @@ const projects = [
   { name: 'http2-long', include: ['test/http/http2/*.long.test.ts'] },
   { name: 'http2', include: ['test/http/http2/*.test.ts'], isShared: true },
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
-  { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts'] },
+  { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts', ...findTests('test/http', processWide)] },
   { name: 'http', include: ['test/http/**/*.test.ts'], isShared: true },
-  { name: 'isolated', include: isolated, isUnit: true },
+  // Vitest can mock and reset only the modules that it has transformed, so these always read the source.
+  { name: 'mocked', include: findTests('packages', /\bvi\.(mock|resetModules)\(/), isUnit: true },
+  { name: 'isolated', include: ['packages', 'test'].flatMap((folder) => findTests(folder, processWide)), isUnit: true },
   {
     name: 'unit',
     include: ['packages/*/src/**/*.test.ts', 'test/{house,sim,surface,transcripts}/**/*.test.ts'],
@@ -81,14 +90,32 @@ class GeneratedFirst extends BaseSequencer {
   }
 }
 
+/** Vitest's own shuffle mixes the projects. It starts a new process at each change of project, so few files would meet in one. */
+class ShuffledInProjects extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const { root, sequence } = this.ctx.config;
+    const seed = sequence.seed ?? Date.now();
+    this.ctx.logger.log(`The files are shuffled with --sequence.seed=${seed}`);
+    const placeOf = ({ project, moduleId }: TestSpecification): string =>
+      `${project.name} ${hash('sha1', `${seed} ${relative(root, moduleId)}`)}`;
+    return files.toSorted((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
+  }
+}
+
+/** Vitest ignores this flag if the configuration names a sequencer. */
+const isShuffled = process.argv.some((word) => /^--sequence\.shuffle(\.files)?(=true)?$/.test(word));
+
 export default defineConfig({
   test: {
     // More clusters than processors would slow each other down until the product's own time limits pass.
     maxWorkers: Math.min(4, availableParallelism()),
-    sequence: { sequencer: GeneratedFirst },
+    sequence: { sequencer: isShuffled ? ShuffledInProjects : GeneratedFirst },
     teardownTimeout: 20_000,
     projects: projects.map(({ name, include, isUnit = false, isShared = false }, at) => ({
-      plugins: !isUnit || (isShared && isJustBuilt) ? [builtSources] : [],
+      plugins:
+        name === 'mocked' || (name === 'unit' && !isJustBuilt)
+          ? []
+          : [builtSources(isUnit && !isJustBuilt ? 'test' : '.')],
       test: {
         name,
         include,
@@ -105,7 +132,8 @@ export default defineConfig({
         setupFiles: [
           'test/support/long-waits.ts',
           'test/support/property-seed.ts',
-          ...(isUnit ? [] : ['test/support/setup.ts']),
+          ...(script === 'coverage' ? ['test/support/coverage-counts/setup.ts'] : []),
+          ...(name === 'unit' ? [] : ['test/support/setup.ts']),
         ],
         expect: { poll: { timeout: hangMs } },
         testTimeout: (isUnit || isShared ? 2 : 10) * hangMs,

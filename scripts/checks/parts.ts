@@ -53,6 +53,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   },
   lint: { about: 'linter and format', command: 'npm run --silent lint' },
   types: { about: 'the type checker', command: 'npm run --silent typecheck' },
+  unused: { about: 'files, exports and class members that nothing uses', command: 'npm run --silent unused' },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200' },
   http2: {
     about: `hostile HTTP/2 on Node ${oldestNode}`,
@@ -73,7 +74,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   test: { about: `npm test on Node ${oldestNode}`, command: 'npm test --', isVitest: true, node: oldestNode },
   'worker-24': {
     about: "the worker's units, which hook into Node, on Node 24",
-    command: `${vitest} --project unit --project isolated packages/worker/`,
+    command: `${vitest} --project unit --project isolated --project mocked packages/worker/`,
     isVitest: true,
     node: 24,
   },
@@ -131,7 +132,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     isVitest: true,
     node: oldestNode,
   },
-  'test-24': project('unit --project isolated --project cluster', 'the tests of npm test on Node 24'),
+  'test-24': project('unit --project isolated --project mocked --project cluster', 'the tests of npm test on Node 24'),
   // npm test runs the other projects on this Node.
   'node-20': onNode(oldestNode, '--project more --project long'),
   // The oldest Node 22 that the README admits has no `require` of ES modules, which Node 20.19 has.

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runLimpet } from './command.ts';
+import { awaitCoverage } from './coverage-counts/recorder.ts';
 import { timesEnv } from './failure-times.ts';
 import { killAll, pidsMarked } from './processes.ts';
 import { logsInSharedMemory } from './shared-memory.ts';
@@ -79,6 +80,7 @@ function endMarked(mark: string): void {
 }
 
 function endAll(): void {
+  if (outputs.length > 0) awaitCoverage();
   for (const mark of running.keys()) endMarked(mark);
   for (const folder of running.values()) {
     // Only temporary folders are deleted, whatever folder a test names.

@@ -79,7 +79,10 @@ export class AccessLog {
   }
 }
 
-/** One line of the JSON format. */
+/**
+ * One line of the JSON format.
+ * @public
+ */
 export interface AccessLogEntry extends ReturnType<typeof lineOf> {
   time: string;
 }

@@ -1,0 +1,39 @@
+// `npm run coverage` preloads this into every process. NODE_V8_COVERAGE writes only at an exit, and the tests end most processes with
+// SIGKILL. So each process appends V8's counts to a file while it runs, and a kill loses only those since the last write.
+const { openSync, writeSync } = require('node:fs');
+const { Session } = require('node:inspector');
+const { join } = require('node:path');
+const { isMainThread } = require('node:worker_threads');
+
+const everyMs = 1_000;
+const folder = join(__dirname, '../../coverage/counts');
+const isBuilt = ({ url }) => /\/packages\/[^/]+\/(dist|bundle)\//.test(url);
+
+function record() {
+  const file = openSync(join(folder, `${process.pid}-${Date.now()}.jsonl`), 'a');
+  const session = new Session();
+  session.connect();
+  session.post('Profiler.enable');
+  session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
+  // The reply comes before `post` returns, and has the counts since the last one.
+  const write = () =>
+    session.post('Profiler.takePreciseCoverage', (_, taken) => {
+      const result = taken?.result.filter(isBuilt) ?? [];
+      if (result.length > 0) writeSync(file, `${JSON.stringify({ result })}\n`);
+    });
+  setInterval(write, everyMs).unref();
+  process.on('exit', write);
+  const { kill } = process;
+  process.kill = (pid, signal) => {
+    if (pid === process.pid) write();
+    return kill(pid, signal);
+  };
+  globalThis[Symbol.for('limpet.coverage')] = { write, everyMs };
+}
+
+try {
+  if (isMainThread) record();
+} catch (error) {
+  // Some tests start a process as another user, or under Node's permission model.
+  if (error.code !== 'EACCES' && error.code !== 'ERR_ACCESS_DENIED') throw error;
+}
