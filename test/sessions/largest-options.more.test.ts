@@ -29,7 +29,7 @@ test.each(['fast', 'careful'])(
     };
     await user.post('/login', 'mia');
     await expectService();
-    await operate(cluster, ['restart']);
+    await operate(cluster, 'restart');
     await expectService();
     expect(cluster.output()).not.toContain('TimeoutOverflowWarning');
     cluster.supervisor.kill('SIGKILL');
