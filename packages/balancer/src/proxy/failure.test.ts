@@ -263,19 +263,13 @@ describe('refused responses and placement', () => {
     expect(JSON.parse(response.body)).toMatchObject({ code: 'LIMPET_NO_NODE', outcome: 'not-executed' });
   });
 
-  test('sends the probe for a dead node to the member that has its placements now', async () => {
-    await startWith((name) => (request, response) => {
-      response.statusCode = request.headers['limpet-probe'] === '1' && name === n2 ? 204 : 500;
-      response.end();
-    });
+  test('confirms a probe without sending a request to a worker', async () => {
+    await startWith(() => (_, response) => void response.end());
     cluster.publishWithout([n1], [killed(n1)]);
     cluster.tell({ kind: 'probe', sequence: 7 });
     await cluster.until('probed');
-    expect(cluster.told.find((message) => message.kind === 'probed')).toEqual({
-      kind: 'probed',
-      sequence: 7,
-      ok: true,
-    });
+    expect(cluster.told).toContainEqual({ kind: 'probed', sequence: 7 });
+    expect(cluster.worker(n2).received).toEqual([]);
   });
 });
 
