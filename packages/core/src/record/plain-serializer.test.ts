@@ -45,6 +45,17 @@ test('writes what V8 reads as the same value', () => {
   fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isRead), { numRuns: 2_000 });
 });
 
+test('writes the same bytes again for the value that V8 has read from them', () => {
+  const isStable = (value: unknown): void => {
+    const bytes = Buffer.from(plain.serialize(value) ?? []);
+    expect(Buffer.from(plain.serialize(deserialize(bytes)) ?? [])).toEqual(bytes);
+  };
+  fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isStable), { numRuns: 2_000 });
+  const negativeNan = Buffer.from('fff8000000000000', 'hex').readDoubleBE();
+  isStable(negativeNan);
+  isStable([0.5 + 0.5, -0, new Date(Number.NaN)]);
+});
+
 test('keeps cycles and shared objects', () => {
   const shared = { at: new Date(0), bytes: Buffer.of(1) };
   const list = [shared.bytes, shared, shared.at];

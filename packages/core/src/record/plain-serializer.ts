@@ -189,8 +189,9 @@ export class PlainSerializer {
     }
   }
 
+  /** NaN has many bit patterns, and V8 reads them all as one. */
   #double(value: number): void {
-    if (this.#at + 8 <= bytesMax) this.#view.setFloat64(this.#at, value, true);
+    if (this.#at + 8 <= bytesMax) this.#view.setFloat64(this.#at, Number.isNaN(value) ? Number.NaN : value, true);
     this.#at += 8;
   }
 

@@ -18,9 +18,13 @@ import type { SessionHandle } from '../engine/engine.ts';
 const plain = new PlainSerializer({ isProxy: types.isProxy, bufferPrototype: Buffer.prototype });
 
 /** `v8.serialize` in the format that every supported Node reads. Use it for everything that leaves the process. */
-export function serialize(value: unknown): Buffer {
+export const serialize = (value: unknown): Buffer => serializePlain(value) ?? serializeByV8(value);
+
+const serializeByV8 = (value: unknown): Buffer => labelPortable(serializeNative(value));
+
+function serializePlain(value: unknown): Buffer | null {
   const bytes = plain.serialize(value);
-  if (bytes === null) return labelPortable(serializeNative(value));
+  if (bytes === null) return null;
   // Not from Node's pool, because a value that lives for hours would keep a whole block of it.
   const copy = Buffer.alloc(bytes.length);
   copy.set(bytes);
@@ -337,10 +341,14 @@ export function assertCopyable(attribute: string, value: unknown): number {
 /** The bytes of one attribute's value. Throws LIMPET_NOT_COPYABLE with the path of what cannot be copied. */
 export function encode(attribute: string, value: unknown): Encoded {
   assertCopyable(attribute, value);
-  return canonicalize(encodeChecked(attribute, value));
+  return encodeWith(toCanonicalBytes, attribute, value);
 }
 
 const toBytes = (value: unknown): Encoded => encodePrimitive(value) ?? serialize(value);
+
+/** Only V8's serializer writes equal values in different ways. */
+const toCanonicalBytes = (value: unknown): Encoded =>
+  encodePrimitive(value) ?? serializePlain(value) ?? canonicalize(serializeByV8(value));
 
 /** V8's tags for a dense array and a double. The letters A and N in a string match too, which only costs time. */
 const denseArrayTag = 0x41;
@@ -365,9 +373,11 @@ function hasUnstableTag(bytes: Encoded): boolean {
  * `encode` without validation and `canonicalize`, for comparing a value that was validated on assignment. Still throws if V8 refuses the
  * value.
  */
-export function encodeChecked(attribute: string, value: unknown): Encoded {
+export const encodeChecked = (attribute: string, value: unknown): Encoded => encodeWith(toBytes, attribute, value);
+
+function encodeWith(write: (value: unknown) => Encoded, attribute: string, value: unknown): Encoded {
   try {
-    return toBytes(value);
+    return write(value);
   } catch (cause) {
     const found = inspectValue(attribute, value, true);
     const refusal = typeof found === 'number' ? { path: attribute, what: 'a value the serialiser refuses' } : found;
