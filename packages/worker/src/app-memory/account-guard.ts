@@ -234,9 +234,12 @@ const userKey =
 const isSmallNumber = (value: unknown): boolean => typeof value !== 'object' && /^\d{1,6}$/.test(String(value));
 
 /** `userId: 3`, `user: { id: 3 }`, and these one level down, as in `passport: { user: 3 }`. */
-const hasNumberedUser = (data: object, depth = 1): boolean =>
-  Object.entries(data).some(([key, value]) =>
-    userKey.test(key) || key === 'passport'
+function hasNumberedUser(data: SessionData, depth = 1): boolean {
+  // It runs for each save, and `Object.entries` is slow for a session, which has hidden properties.
+  return Object.keys(data).some((key) => {
+    const value = data[key] as SessionData | null | undefined;
+    return userKey.test(key) || key === 'passport'
       ? isSmallNumber(value) || isSmallNumber(value?.id) || isSmallNumber(value?.user)
-      : depth > 0 && value?.constructor === Object && hasNumberedUser(value, depth - 1),
-  );
+      : depth > 0 && value?.constructor === Object && hasNumberedUser(value, depth - 1);
+  });
+}

@@ -36,14 +36,17 @@ export function watchAppMemory(findings: MemoryFindings, sessions: SessionFindin
     } else if (name === '@fastify/passport' && /session-?manager\.js$/i.test(file)) {
       if (exports.SecureSessionManager) guard.guardFastifySignIn(exports.SecureSessionManager.prototype);
     } else if ((name === 'express-session' || name === '@fastify/session') && file.endsWith('/session.js')) {
+      const storeOf = name === 'express-session' ? expressStoreOf : fastifyStoreOf;
       observeCalls(exports, 'prototype.save', (session) => isKept(storeOf(session)) && guard.onSave(session));
     }
   });
   return () => void packages.findEsModules().catch(() => {});
 }
 
-/** express-session has the request in `req`, and @fastify/session has the store under a symbol. */
-function storeOf(session: { readonly req?: { readonly sessionStore?: object } }): object {
+const expressStoreOf = ({ req }: { readonly req?: { readonly sessionStore?: object } }): object =>
+  Object(req?.sessionStore);
+
+function fastifyStoreOf(session: object): object {
   const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'sessionStore');
-  return Object(key === undefined ? session.req?.sessionStore : Reflect.get(session, key));
+  return Object(key && Reflect.get(session, key));
 }
