@@ -17,12 +17,13 @@ import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
 import { benchRestart } from './bench/stacks/restart.mjs';
-import { benchLayers, benchPage, benchStack } from './bench/stacks/stack.mjs';
+import { benchLayers, benchPage, benchStack, benchWrite } from './bench/stacks/stack.mjs';
 import { benchSteps } from './bench/stacks/steps.mjs';
 
 /** A benchmark stays only while a page or a test cites its figures. */
 const parts = {
   stack: benchStack,
+  write: benchWrite,
   page: benchPage,
   layers: benchLayers,
   steps: benchSteps,

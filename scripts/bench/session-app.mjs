@@ -1,5 +1,6 @@
 // An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
 // under Express, or with APP=plain as a plain node:http server. With APP=page, Express shows the number on a page with products from SQLite.
+// With APP=cart, the session also has a cart of five items, which each POST changes.
 import { randomBytes } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -30,9 +31,17 @@ async function openRedis() {
 
 const withSession = await makeSessions();
 
+const hasCart = process.env.APP === 'cart';
+
+function addToCart(session) {
+  session.cart ??= [1, 2, 3, 4, 5].map((id) => ({ id, name: `Product ${id}`, price: id + 0.99, quantity: 1 }));
+  session.cart[0].quantity += 1;
+}
+
 function count(req) {
   if (req.session === undefined) return 1;
   if (req.method === 'POST') req.session.count = (req.session.count ?? 0) + 1;
+  if (req.method === 'POST' && hasCart) addToCart(req.session);
   return req.session.count ?? 0;
 }
 

@@ -19,9 +19,10 @@ const afterRoundMs = 150;
 
 /** Each runs one round, and resolves with the number of its requests. */
 const mixed = { 'full load, one write in ten': (load) => load.run(requests, connections, 10) };
+const writes = { 'full load, writes only': (load) => load.run(requests, connections, 1) };
 const allLoads = {
   ...mixed,
-  'full load, writes only': (load) => load.run(requests, connections, 1),
+  ...writes,
   [`${rate} requests a second, one write in ten`]: (load) => load.runAt(rate, rateMs, 10),
 };
 
@@ -120,6 +121,15 @@ export function benchStack() {
       'node:cluster, connect-redis, Redis': startNodeCluster,
     },
     allLoads,
+  );
+}
+
+/** Only the writes of the unchanged app. With APP=cart, each also changes an object. */
+export function benchWrite() {
+  const env = { APP: process.env.APP ?? '' };
+  return compare(
+    { ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), [peerName]: () => startPeer(env) },
+    writes,
   );
 }
 
