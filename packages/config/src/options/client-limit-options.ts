@@ -91,7 +91,7 @@ export const clientLimitOptions = allTaking('now', {
   },
   addressConnections: {
     reader: whole(1, 1_000_000),
-    byDefault: '1024',
+    byDefault: '256',
     means:
       'Maximum connections from one address or IPv6 /64 network to each balancer. Further ones get 429 and are closed.',
     effect: 'A higher limit lets one client use more of --connections.',

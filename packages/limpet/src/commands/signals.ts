@@ -12,7 +12,7 @@ export const kill = clientCommand({
   usage: 'kill <node> [--for <time>] [--signal KILL]',
   summary: 'kills the worker of a node and reports the failover',
   about:
-    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, its users were served again and the takeover was complete, and how many sessions went to each node. The supervisor restarts the node at once, unless you give --for.',
+    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, its users were served again and the takeover was complete, and how many sessions went to each node. The supervisor then restarts the node, unless --for keeps it down. On a busy site the takeover may outlast this report, and the dashboard shows its end.',
   words: [1, 1],
   wordName: 'a node',
   flags: [
