@@ -44,7 +44,7 @@ async function expectReplaced(cluster: SpawnedCluster, how: RegExp): Promise<voi
 }
 
 describe('a balancer', () => {
-  test('is left alone in an idle cluster, and replaced when it is stopped there', async () => {
+  test('is left alone in a quiet cluster, and replaced when it is stopped there', async () => {
     const cluster = await startCluster({ nodes: 1, flags: ['--hang-timeout', '5s'] });
     const pid = await pidOf(cluster);
     // Longer than an idle balancer is silent.

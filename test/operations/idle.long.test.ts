@@ -34,7 +34,7 @@ function waitUntilAsleep(pids: readonly number[], act: () => unknown = () => {})
 
 const noIdleTurns = `-r "${fileURLToPath(new URL('../fixtures/clocks/no-idle-turns.cjs', import.meta.url))}"`;
 
-describe.runIf(process.platform === 'linux')('an idle cluster', () => {
+describe.runIf(process.platform === 'linux')('a quiet cluster', () => {
   let cluster: SpawnedCluster;
   let user: Client;
   beforeAll(async () => {
@@ -177,7 +177,7 @@ test.runIf(process.platform === 'linux')(
   },
 );
 
-test.runIf(process.platform === 'linux')('an idle cluster syncs a change after --session-sync', async () => {
+test.runIf(process.platform === 'linux')('a quiet cluster syncs a change after --session-sync', async () => {
   const preload = join(temporaryFolder(), 'show-syncs.cjs');
   writeFileSync(
     preload,
@@ -204,7 +204,7 @@ test.runIf(process.platform === 'linux')('an idle cluster syncs a change after -
   await waitUntil(() => countSyncs() > before, { what: 'the change to be synced' });
 });
 
-test.runIf(process.platform === 'linux')('an idle cluster shows new output under the imitation of macOS', async () => {
+test.runIf(process.platform === 'linux')('a quiet cluster shows new output under the imitation of macOS', async () => {
   const asMacos = `-r "${fileURLToPath(new URL('../fixtures/platforms/as-macos.cjs', import.meta.url))}"`;
   const cluster = await startCluster({ nodes: 1, env: { NODE_OPTIONS: `${noIdleTurns} ${asMacos}` } });
   await waitUntilAsleep([Number(cluster.supervisor.pid)]);

@@ -27,7 +27,7 @@ test('kills no worker for a turn of many slow pages that is longer than --hang-t
   const clickAll = (path: string) => Promise.all(users.map((user) => user.get(path)));
   // Leaves a connection to the worker for each user, so that it reads all later pages in one turn.
   await clickAll('/wait?ms=1000');
-  // The cluster becomes idle, and the worker learns of its waking only after that turn.
+  // The cluster becomes quiet, and the worker learns of its waking only after that turn.
   await spanOf(5_000);
   expect(new Set((await clickAll('/sleep?ms=400')).map(({ status }) => status))).toEqual(new Set([200]));
   expect(cluster.output()).not.toContain('hanging');

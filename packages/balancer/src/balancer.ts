@@ -86,7 +86,7 @@ const webSocketCloseMs = 2_000;
 const stopCheckMs = 20;
 /** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
-/** An idle cluster takes a turn after so many requests, in which the supervisor learns of their rate and their errors. */
+/** A quiet cluster takes a turn after so many requests, in which the supervisor learns of their rate and their errors. */
 const requestsPerTurn = 50;
 
 /** A balancer: follows the supervisor's views over the control link and serves clients, with or without a supervisor. */
@@ -103,8 +103,8 @@ export class Balancer {
   readonly #users = new UserLoads();
   readonly #requests = new RequestWatch({
     nodes: () => this.#upstreams.all,
-    onAwaited: (awaited) => processPace.isIdle && this.#report({ kind: 'active', awaited }),
-    onBeat: () => processPace.isIdle && this.#beat(),
+    onAwaited: (awaited) => processPace.isQuiet && this.#report({ kind: 'active', awaited }),
+    onBeat: () => processPace.isQuiet && this.#beat(),
   });
   #sessionsCheckedAtMs = 0;
   #isStarted = false;
@@ -163,7 +163,7 @@ export class Balancer {
       isCrowded: () => this.#upstreams.isCrowded || this.#context.pools.isCrowded,
       reportReset: (upstream) => this.#reportReset(upstream),
       onAttempt: () => {
-        processPace.addWork(1 / requestsPerTurn);
+        processPace.addWork(1, requestsPerTurn);
         this.#requests.begin();
       },
       moveUser: (family, to) => {

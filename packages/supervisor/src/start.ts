@@ -7,12 +7,12 @@ import { renderMetrics } from './cluster/admin/prometheus.ts';
 import type { AdminBackend } from './cluster/admin/routes.ts';
 import { type ClusterContext, type ClusterOwner, createContext, recordAddresses } from './cluster/context.ts';
 import { killNode, onWorkerEnd } from './cluster/failover.ts';
-import { watchIdleness } from './cluster/idle.ts';
 import { controlHandlers } from './cluster/messages.ts';
 import { perform, readFacts, restartNodes } from './cluster/operations.ts';
 import { rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
+import { watchQuietness } from './cluster/quiet.ts';
 import { reloadCluster } from './cluster/reload.ts';
 import { collectReports, hasRegularReports, readRates } from './cluster/reports.ts';
 import { reportInstanceZero } from './cluster/restart-advice.ts';
@@ -39,7 +39,7 @@ export interface Cluster {
   status(audience?: Audience): Status;
   /** From now on requests keep the cluster awake, so that the figures of `status` are current. */
   keepStatusLive(): void;
-  /** Resolves when the figures of `status` are current. In an idle cluster they may be ten seconds old. */
+  /** Resolves when the figures of `status` are current. In a quiet cluster they may be ten seconds old. */
   refreshStatus(): Promise<void>;
   /**
    * Finishes running requests, saves the sessions, then ends every process and removes what only a running cluster needs: at most 10 s, and
@@ -194,7 +194,7 @@ function startTasks(cluster: ClusterContext): () => void {
   const { workers, balancers } = cluster;
   const { pace } = cluster.environment;
   const stops = [
-    watchIdleness(cluster),
+    watchQuietness(cluster),
     pace.every(beatMs, () => cluster.health.tick()),
     pace.every(operationTickMs, () => {
       cluster.health.killDebugged(cluster.desired.now.restarts);

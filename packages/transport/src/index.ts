@@ -9,7 +9,7 @@ export { clockZeroNow, clusterClock, machineMs } from './process/cluster-clock.t
 export { closeHighDescriptor, planDescriptors } from './process/descriptor-table.ts';
 export { spareUnsentResponses } from './process/idle-connections.ts';
 export { afterInput, InputTimeout } from './process/input-timeout.ts';
-export { every, idleTurnMs, Pace, processPace } from './process/pace.ts';
+export { every, Pace, processPace, quietTurnMs } from './process/pace.ts';
 export { platform } from './process/platform.ts';
 export { availableProcessors, isOutOfFiles, memoryLimitOf, readOpenFilesMax, watchUsage } from './process/resources.ts';
 export { lowerHelperPriority } from './process/thread-priority.ts';

@@ -57,7 +57,7 @@ export function startReports(
     if (nowMs - beatAtMs <= 2 * beatMs) return;
     // Within one turn, a worker cannot learn that its cluster has woken. So only one that has rested since may leave the heartbeat out.
     const { idleTime } = performance.nodeTiming;
-    if (processPace.isIdle && idleTime !== restedMs) [restedMs, beatAtMs] = [idleTime, nowMs];
+    if (processPace.isQuiet && idleTime !== restedMs) [restedMs, beatAtMs] = [idleTime, nowMs];
     else beat();
   };
   every(beatMs, () => {

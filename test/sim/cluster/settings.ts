@@ -29,7 +29,7 @@ export interface SimSettings {
   readonly isTight: boolean;
   /** The supervisor hears of far more requests than the few users make, so new processes start slowly. */
   readonly isBusy: boolean;
-  /** The cluster is idle whenever it has no more to do than to serve requests, so workers seldom read each other's logs. */
+  /** The cluster is quiet whenever it has no more to do than to serve requests, so workers seldom read each other's logs. */
   readonly mayIdle: boolean;
   /** Null: only faults make room scarce. */
   readonly room: RoomSettings | null;

@@ -181,8 +181,8 @@ export class Worker {
       done: (view) => this.control.send({ kind: 'done', view }),
       pace: {
         every: (ms, act) => world.pace.every(ms, () => this.#turn(act)),
-        get isIdle() {
-          return world.pace.isIdle;
+        get isQuiet() {
+          return world.pace.isQuiet;
         },
         markActive: () => world.pace.markActive(),
         addWork: () => {},

@@ -35,7 +35,7 @@ import { Scheduler, type Thread } from '../machine/scheduler.ts';
 import { Trace } from '../machine/trace.ts';
 import { SimBalancer } from './balancer.ts';
 import { Disk } from './disk.ts';
-import { IdlePace } from './idle-pace.ts';
+import { QuietPace } from './quiet-pace.ts';
 import { writeRestingSessions } from './resting-sessions.ts';
 import { type SimSettings, tightBounds } from './settings.ts';
 import { Supervisor } from './supervisor.ts';
@@ -51,7 +51,7 @@ export class World {
   readonly network: Network;
   readonly log: Trace;
   readonly disk = new Disk();
-  readonly pace = new IdlePace(this);
+  readonly pace = new QuietPace(this);
   readonly watch = new ClusterChecker(this);
   readonly history: HistoryChecker;
   readonly ledger = new DurabilityChecker(this);

@@ -17,7 +17,7 @@ export interface RequestWatchParts {
 }
 
 /**
- * The only timers that requests cause in an idle cluster, which has no heartbeats of workers. A request that waits shows a worker that may
+ * The only timers that requests cause in a quiet cluster, which has no heartbeats of workers. A request that waits shows a worker that may
  * hang, and the beats of a serving balancer show that it does not hang itself.
  */
 export class RequestWatch {

@@ -71,8 +71,7 @@ export const sessionLogOptions = {
     reader: size(1024 ** 2, 1024 ** 4),
     byDefault: null,
     takes: 'restart',
-    means:
-      'Size limit of the session log, for all nodes together. Live sessions may fill only a part of it.',
+    means: 'Size limit of the session log, for all nodes together. Live sessions may fill only a part of it.',
     effect:
       "The session log never takes more than 90 % of the free space. In shared memory, the default is a quarter of the machine's or container's memory.",
   },

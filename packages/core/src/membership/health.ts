@@ -37,7 +37,7 @@ export type HealthEvent =
       readonly inspected: boolean;
       readonly writesSnapshot?: boolean;
     }
-  /** The cluster was idle, so no heartbeats were due until now. */
+  /** The cluster was quiet, so no heartbeats were due until now. */
   | { readonly kind: 'resume' }
   /** The cluster has just woken, because this member had not replied for `forMs`. */
   | { readonly kind: 'unanswered'; readonly node: NodeId; readonly incarnation: number; readonly forMs: number }

@@ -313,7 +313,7 @@ export type ToSupervisor =
       /** Absent where the store has no session log. */
       readonly log?: LogStats;
       readonly inFlight: number;
-      /** From a balancer that has had a request lately. It reports again after the usual time, even if the cluster is idle. */
+      /** From a balancer that has had a request lately. It reports again after the usual time, even if the cluster is quiet. */
       readonly isServing?: boolean;
       /** Open WebSockets, which `inFlight` does not count. */
       readonly webSockets?: number;

@@ -6,7 +6,7 @@ import { AutoRestart } from './auto-restart.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** An idle cluster with a limit of 100 bytes. Its one worker has last reported `reportedBytes`, and reports again only when it is asked. */
+/** A quiet cluster with a limit of 100 bytes. Its one worker has last reported `reportedBytes`, and reports again only when it is asked. */
 async function watchIdleCluster(reportedBytes: number, currentBytes: number, startMemoryBytes = 50) {
   const node = {
     id: 'n1',

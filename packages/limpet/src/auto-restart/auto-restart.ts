@@ -40,7 +40,7 @@ export class AutoRestart {
   async #checkMemory(limit: MemoryLimit, most: string): Promise<void> {
     const timer = this.#timer;
     let status = this.#cluster.status();
-    // An idle cluster reports seldom, and one report must not count as several samples.
+    // A quiet cluster reports seldom, and one report must not count as several samples.
     if (limit.mayRestart(status.nodes)) {
       await this.#cluster.refreshStatus();
       if (timer !== this.#timer) return;

@@ -60,7 +60,7 @@ class TestWorker {
           this.#turn = act;
           return () => {};
         },
-        isIdle: false,
+        isQuiet: false,
         markActive: () => {
           this.wakes += 1;
         },

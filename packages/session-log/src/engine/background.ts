@@ -199,8 +199,8 @@ export class Background {
   #readLogs(startMs: number, isExtra: boolean, isUrgent: boolean): boolean {
     const { log, now } = this.#options;
     const { ownership, notes, sessions, handedOver, endAll } = this.#parts;
-    // An idle cluster may take this turn because a file has been deleted.
-    const isTidyDue = startMs - this.#tidiedAtMs >= tidyEveryMs || (this.#options.pace.isIdle && !isExtra);
+    // A quiet cluster may take this turn because a file has been deleted.
+    const isTidyDue = startMs - this.#tidiedAtMs >= tidyEveryMs || (this.#options.pace.isQuiet && !isExtra);
     // A quick pass may miss a new segment, and with it the copies that make an old one unneeded.
     const isFullDue =
       isTidyDue || this.#isReclaiming(startMs) || (this.#isShort && startMs - this.#fullPassAtMs >= turnMs / 2);

@@ -39,7 +39,7 @@ import {
   workingRecord,
 } from '@limpet/core';
 import { safe, unwritable, type Verdict } from '@limpet/session';
-import { idleTurnMs, type Pace } from '@limpet/transport';
+import { type Pace, quietTurnMs } from '@limpet/transport';
 import { estimateSize, estimateSizeAfter, type RecordInput } from '../files/entries.ts';
 import type { IndexEntry } from '../files/index-rows.ts';
 import type { RewriteSource } from '../files/log-maintenance.ts';
@@ -75,7 +75,7 @@ export interface LogEngineOptions {
   /** How long requests wait for this worker at present. Default: not at all. */
   readonly waitMs?: () => number;
   /** Gives the engine its turns. */
-  readonly pace: Pick<Pace, 'every' | 'isIdle' | 'markActive' | 'addWork'>;
+  readonly pace: Pick<Pace, 'every' | 'isQuiet' | 'markActive' | 'addWork'>;
 }
 
 /** What the engine does for its sessions. */
@@ -106,8 +106,8 @@ export const lostBy = 'lost';
 const changeBytesMargin = 1_024;
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
-/** The turns of an idle cluster come too seldom to keep a session with a shorter idle limit alive while a request runs on it. */
-const shortLifeMs = 4 * idleTurnMs;
+/** The turns of a quiet cluster come too seldom to keep a session with a shorter idle limit alive while a request runs on it. */
+const shortLifeMs = 4 * quietTurnMs;
 
 /** The sessions whose primary this worker is. All writes to the log are synchronous. */
 export class PrimarySessions {
@@ -454,7 +454,7 @@ export class PrimarySessions {
     return this.#logBatch(now) || isEvicting;
   }
 
-  /** Also before each admission, because the turns of an idle cluster are far apart. */
+  /** Also before each admission, because the turns of a quiet cluster are far apart. */
   #renewQuota(now = this.#options.now()): CacheQuota {
     if (this.#quota.renew(now)) this.live.keepIdleTransients();
     return this.#quota;

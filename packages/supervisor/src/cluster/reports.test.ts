@@ -6,14 +6,14 @@ import { checkAwaited, collectReports } from './reports.ts';
 
 const [n1, n2] = ['n1', 'n2'] as [NodeId, NodeId];
 
-/** An idle cluster at time 0, in which `n1` behaves as given, and `n2` replies. */
+/** A quiet cluster at time 0, in which `n1` behaves as given, and `n2` replies. */
 function idleCluster({ takesPings = true, replies = true }) {
   const pace = new Pace();
   const machine = new HealthMachine({ hangKillMs: 30_000 });
   const members = Object.fromEntries([n1, n2].map((id) => [id, { id, incarnation: 1 }]));
   for (const node of [n1, n2]) machine.step({ kind: 'ready', node, incarnation: 1 }, -9_000);
   machine.step({ kind: 'view', view: { members, copies: 2 } as View }, -9_000);
-  pace.setIdle(true);
+  pace.setQuiet(true);
   pace.onChange(() => machine.step({ kind: 'resume' }, 0));
   const peers = [n1, n2].map((name) => ({ name, incarnation: 1, takesPings: takesPings || name === n2 }));
   const [pinged, polled] = [[] as string[], [] as string[]];
@@ -40,14 +40,14 @@ test('checks at once whether an awaited worker has died, and stays idle if it re
   checkAwaited(cluster, [n1]);
   expect(polled).toEqual([n1]);
   await settle();
-  expect([pinged, pace.isIdle]).toEqual([[n1], true]);
+  expect([pinged, pace.isQuiet]).toEqual([[n1], true]);
 });
 
 test('counts the wait for a missing reply as silence, so that a stopped worker is killed in the usual time', async () => {
   const { cluster, pace, machine } = idleCluster({ replies: false });
   checkAwaited(cluster, [n1]);
   await settle();
-  expect(pace.isIdle).toBe(false);
+  expect(pace.isQuiet).toBe(false);
   // The request has waited 50 ms in the balancer, and 250 ms for the reply.
   const waitedMs = 300;
   const effects: string[] = [];
@@ -63,8 +63,8 @@ test('counts the wait for a missing reply as silence, so that a stopped worker i
 test('sends no ping to a worker of an earlier release, and counts no silence against it', async () => {
   const { cluster, pace, machine, pinged } = idleCluster({ takesPings: false, replies: false });
   await collectReports(cluster);
-  expect([pinged, pace.isIdle]).toEqual([[n2], true]);
+  expect([pinged, pace.isQuiet]).toEqual([[n2], true]);
   checkAwaited(cluster, [n1]);
   await settle();
-  expect([pinged, pace.isIdle, machine.silent(suspectMs / 2 - 1)]).toEqual([[n2], false, []]);
+  expect([pinged, pace.isQuiet, machine.silent(suspectMs / 2 - 1)]).toEqual([[n2], false, []]);
 });

@@ -1,4 +1,4 @@
-/** How the supervisor learns what the processes of an idle cluster do. They report nothing by themselves, so it asks them. */
+/** How the supervisor learns what the processes of a quiet cluster do. They report nothing by themselves, so it asks them. */
 
 import { beatMs, type NodeId } from '@limpet/core';
 import { machineMs } from '@limpet/transport';
@@ -24,7 +24,7 @@ export async function collectReports(cluster: ClusterContext): Promise<void> {
 export const hasRegularReports = ({ environment }: ClusterContext): boolean =>
   environment.pace.awakeMs >= reportedAfterMs;
 
-/** A request waits for each of these nodes. An idle cluster has no heartbeats, so this is what shows a hang. */
+/** A request waits for each of these nodes. A quiet cluster has no heartbeats, so this is what shows a hang. */
 export function checkAwaited(cluster: ClusterContext, nodes: readonly NodeId[]): void {
   const { pace } = cluster.environment;
   for (const node of nodes) {
@@ -32,14 +32,14 @@ export function checkAwaited(cluster: ClusterContext, nodes: readonly NodeId[]):
     cluster.workers.at(node)?.running.check();
     const [peer] = cluster.control.of('app', node);
     if (!peer?.takesPings) pace.markActive();
-    else if (pace.isIdle) void ping(cluster, peer, false);
+    else if (pace.isQuiet) void ping(cluster, peer, false);
   }
 }
 
 async function ping(cluster: ClusterContext, peer: ControlPeer, wantsTurn: boolean): Promise<void> {
   const { pace } = cluster.environment;
   const reply = await cluster.control.ask(peer, { kind: 'ping', wantsTurn, sentAtMs: machineMs() }, replyMs);
-  if (reply !== null || !pace.isIdle) return;
+  if (reply !== null || !pace.isQuiet) return;
   pace.markActive();
   // As with a missing heartbeat, the silence has begun some time in the interval before.
   const silence = { node: peer.name as NodeId, incarnation: peer.incarnation, forMs: replyMs + beatMs };

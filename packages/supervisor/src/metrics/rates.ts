@@ -5,7 +5,7 @@ import { type NodeTraffic, quantile, round } from './traffic.ts';
 
 type RateSource = Pick<ClusterMetrics, 'totalTraffic' | 'nodeTraffic' | 'balancerRequests' | 'process'>;
 
-/** How often `Rates.read` is called, unless the cluster is idle. */
+/** How often `Rates.read` is called, unless the cluster is quiet. */
 export const readEveryMs = 1_000;
 /** Balancers report once a second, unsynchronized. A two-second window smooths the jitter. */
 const windowReadings = 2;
@@ -74,7 +74,7 @@ export class Rates {
     if (before === undefined || before === now) return;
     this.balancers = Object.fromEntries(balancers.map((name) => [name, balancerFigures(name, before, now)]));
     this.#points.push(pointOf(before, now));
-    // An idle cluster has fewer points in the same time.
+    // A quiet cluster has fewer points in the same time.
     while (
       this.#points.length > pointsMax ||
       now.epochMs - (this.#points[0]?.at ?? now.epochMs) > pointsMax * readEveryMs

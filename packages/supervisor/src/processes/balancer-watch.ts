@@ -1,5 +1,5 @@
 import { confirmMs } from '@limpet/core';
-import { idleTurnMs } from '@limpet/transport';
+import { quietTurnMs } from '@limpet/transport';
 import { isStopped } from '../base/proc.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeHangLimit } from './health-monitor.ts';
@@ -36,12 +36,12 @@ export class BalancerWatch {
     return this.#silentMs >= confirmMs;
   }
 
-  /** Call at each of its reports. In an idle cluster, only a balancer that `isServing` reports again before the next turn. */
+  /** Call at each of its reports. In a quiet cluster, only a balancer that `isServing` reports again before the next turn. */
   heard(isServing = false): void {
     this.#silentMs = 0;
     this.#hasReported = true;
     this.isServing = isServing;
-    this.#checkAfter(checkMs + (this.#environment.pace.isIdle && !isServing ? idleTurnMs : 0));
+    this.#checkAfter(checkMs + (this.#environment.pace.isQuiet && !isServing ? quietTurnMs : 0));
   }
 
   #checkAfter(ms: number): void {

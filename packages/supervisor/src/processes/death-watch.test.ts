@@ -117,10 +117,10 @@ describe('death proof', () => {
     expect(provenMs).toBeLessThanOrEqual(performance.now() - at);
   });
 
-  test('proves a death in an idle cluster', async () => {
+  test('proves a death in a quiet cluster', async () => {
     const { pid, child } = await run('setInterval(() => {}, 1e6)');
     const pace = new Pace();
-    pace.setIdle(true);
+    pace.setQuiet(true);
     const watches = new DeathWatch(pace);
     const death = new Promise((resolve) => {
       const watch = watches.watch(pid);

@@ -20,7 +20,7 @@ test.each<[string, boolean, Activity | null, string]>([
   const lines: string[] = [];
   const environment = {
     options: { hangKillMs: 0, store: { kind: 'buddy' } },
-    pace: { isIdle: false },
+    pace: { isQuiet: false },
     control: { of: () => [] },
     emit: ({ message }: { readonly message: string }) => lines.push(message),
   };

@@ -10,7 +10,7 @@ import {
   type SilenceCause,
   unreachable,
 } from '@limpet/core';
-import { idleTurnMs } from '@limpet/transport';
+import { quietTurnMs } from '@limpet/transport';
 import type { ControlPeer } from '../base/control-server.ts';
 import { isStopped } from '../base/proc.ts';
 import { type Activity, findActivity } from './blocked-worker.ts';
@@ -48,13 +48,13 @@ export class HealthMonitor {
     });
   }
 
-  /** A member is suspect, or has missed even the heartbeats of an idle cluster. */
+  /** A member is suspect, or has missed even the heartbeats of a quiet cluster. */
   get hasDoubts(): boolean {
     const now = performance.now();
-    return this.#machine.suspects(now).length > 0 || this.#machine.silent(now - 1.5 * idleTurnMs).length > 0;
+    return this.#machine.suspects(now).length > 0 || this.#machine.silent(now - 1.5 * quietTurnMs).length > 0;
   }
 
-  /** Call when an idle cluster wakes. */
+  /** Call when a quiet cluster wakes. */
   resume(): void {
     this.#tickedAt = performance.now();
     this.step({ kind: 'resume' });
@@ -62,7 +62,7 @@ export class HealthMonitor {
 
   /** Call every `beatMs`. */
   tick(): void {
-    if (this.#environment.pace.isIdle) return;
+    if (this.#environment.pace.isQuiet) return;
     const now = performance.now();
     // After a pause of this process, the timer fires before waiting heartbeats are read. The machine must allow for that.
     const lagMs = now - this.#tickedAt - beatMs;

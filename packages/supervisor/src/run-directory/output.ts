@@ -258,7 +258,7 @@ export class OutputFollower {
     this.#isBehind = isBehind;
   }
 
-  /** For an idle cluster, which does not poll: reads shortly, and then for as long as there is more. */
+  /** For a quiet cluster, which does not poll: reads shortly, and then for as long as there is more. */
   readSoon(delayMs = pollMs): void {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;

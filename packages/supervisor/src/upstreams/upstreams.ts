@@ -23,7 +23,7 @@ import { UpstreamTotals } from './upstream-totals.ts';
 import { isUpstreamWeight, UpstreamWeights } from './weights.ts';
 
 const tickMs = 100;
-/** Health checks go on in an idle cluster. Each may then come late by a quarter of its interval, and by this much at most. */
+/** Health checks go on in a quiet cluster. Each may then come late by a quarter of its interval, and by this much at most. */
 const idleTickMsMax = 1_000;
 /** The longest wait for the first health checks, before the upstreams' states are sent to the balancers anyway. */
 const firstChecksMs = 5_000;
@@ -101,7 +101,7 @@ export class Upstreams {
       idleTickMsMax,
       ...this.#watches.map(({ plan }) => (plan.check ?? connectSchedule).everyMs / 4),
     );
-    this.#tickMs = this.#parts.pace?.isIdle ? Math.max(tickMs, idleMs) : tickMs;
+    this.#tickMs = this.#parts.pace?.isQuiet ? Math.max(tickMs, idleMs) : tickMs;
     this.#tickedAtMs = performance.now();
     this.#timer = setInterval(() => this.#tick(), this.#tickMs);
   }

@@ -2,9 +2,9 @@ import { performance } from 'node:perf_hooks';
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
 import { failureTime, withUniformShape } from '@limpet/core';
 import { machineMs } from '../process/cluster-clock.ts';
-import { watchIdleLag } from '../process/idle-lag.ts';
 import { InputTimeout } from '../process/input-timeout.ts';
 import { every, processPace } from '../process/pace.ts';
+import { watchQuietLag } from '../process/quiet-lag.ts';
 import { dial } from './dial.ts';
 import { type Link, type LinkHandlers, socketPath } from './link.ts';
 import { Prover, peerNameOf } from './proof.ts';
@@ -84,7 +84,7 @@ export class SupervisorLink {
       every(activityMs, reportActivity),
       processPace.onChange(reportActivity),
       // Only an app's code blocks for long, and the watch costs each iteration of the loop a callback.
-      ...(role === 'app' ? [watchIdleLag(processPace)] : []),
+      ...(role === 'app' ? [watchQuietLag(processPace)] : []),
     ];
     processPace.onTurnDue = () => this.send({ kind: 'active', wantsTurn: true });
   }
@@ -119,7 +119,7 @@ export class SupervisorLink {
     }
     if (!this.#prover.isProven) return;
     if (message.kind === 'idle') {
-      processPace.setIdle(message.isIdle);
+      processPace.setQuiet(message.isIdle);
       return;
     }
     if (message.kind === 'ping') {

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { activeFromWork, every, idleTurnMs, idleTurnMsMin, Pace } from './pace.ts';
+import { activeFromBatches, every, Pace, quietTurnMs, quietTurnMsMin } from './pace.ts';
 
 const ends: (() => void)[] = [];
 afterEach(() => {
@@ -63,7 +63,7 @@ test('runs the other tasks when one throws, and leaves its error uncaught', asyn
   expect(new Set(uncaught)).toEqual(new Set([failure]));
 });
 
-test('reports a wait while its turns come late, and none in an idle cluster', async () => {
+test('reports a wait while its turns come late, and none in a quiet cluster', async () => {
   const pace = new Pace();
   let turns = 0;
   const block = (): void => {
@@ -74,25 +74,25 @@ test('reports a wait while its turns come late, and none in an idle cluster', as
   expect(pace.waitMs).toBe(0);
   await vi.waitFor(() => expect(turns).toBeGreaterThan(4), 10_000);
   expect(pace.waitMs).toBeGreaterThan(20);
-  pace.setIdle(true);
+  pace.setQuiet(true);
   expect(pace.waitMs).toBe(0);
 });
 
-describe('an idle pace', () => {
+describe('a quiet pace', () => {
   afterEach(() => void vi.useRealTimers());
 
-  /** An idle pace, and the intervals of the tasks that have run since it became so. */
+  /** A quiet pace, and the intervals of the tasks that have run since it became so. */
   function startIdle(): readonly [Pace, number[]] {
     vi.useFakeTimers();
     const [pace, runs] = [new Pace(), [] as number[]];
     for (const ms of [5, 100, 1_000]) pace.every(ms, () => runs.push(ms));
-    pace.setIdle(true);
+    pace.setQuiet(true);
     return [pace, runs];
   }
 
-  test('runs each task once at its beginning, and then once in each idle turn', () => {
+  test('runs each task once at its beginning, and then once in each quiet turn', () => {
     const [, runs] = startIdle();
-    vi.advanceTimersByTime(idleTurnMs - 1);
+    vi.advanceTimersByTime(quietTurnMs - 1);
     expect(runs.splice(0)).toEqual([5, 100, 1_000]);
     vi.advanceTimersByTime(1);
     expect([runs, vi.getTimerCount()]).toEqual([[5, 100, 1_000], 1]);
@@ -102,7 +102,7 @@ describe('an idle pace', () => {
     const [pace, runs] = startIdle();
     runs.length = 0;
     pace.markActive();
-    expect([pace.isIdle, runs]).toEqual([false, []]);
+    expect([pace.isQuiet, runs]).toEqual([false, []]);
     vi.advanceTimersByTime(50);
     expect(new Set(runs)).toEqual(new Set([5, 100, 1_000]));
   });
@@ -111,39 +111,39 @@ describe('an idle pace', () => {
     const [pace, runs] = startIdle();
     runs.length = 0;
     pace.addWork(0.5);
-    vi.advanceTimersByTime(idleTurnMsMin);
+    vi.advanceTimersByTime(quietTurnMsMin);
     expect(runs).toEqual([]);
     pace.addWork(0.5);
     vi.advanceTimersByTime(1);
     expect(runs.splice(0)).toEqual([5, 100, 1_000]);
-    pace.addWork(activeFromWork - 1);
-    vi.advanceTimersByTime(idleTurnMsMin - 2);
+    pace.addWork(activeFromBatches - 1);
+    vi.advanceTimersByTime(quietTurnMsMin - 2);
     expect(runs).toEqual([]);
     vi.advanceTimersByTime(2);
-    expect([runs, pace.isIdle]).toEqual([[5, 100, 1_000], true]);
+    expect([runs, pace.isQuiet]).toEqual([[5, 100, 1_000], true]);
   });
 
   test('wakes when much work gathers between two turns, and is active only while that lasts', () => {
     const [pace] = startIdle();
-    pace.addWork(activeFromWork);
-    expect([pace.isIdle, pace.consumeActivity()]).toEqual([false, true]);
+    pace.addWork(activeFromBatches);
+    expect([pace.isQuiet, pace.consumeActivity()]).toEqual([false, true]);
     const isActiveAt = (perSecond: number): boolean => {
-      vi.advanceTimersByTime(idleTurnMsMin);
+      vi.advanceTimersByTime(quietTurnMsMin);
       for (let ms = 0; ms < 3_000; ms += 10) {
         pace.addWork(perSecond / 100);
         vi.advanceTimersByTime(10);
       }
       return pace.consumeActivity();
     };
-    expect([isActiveAt(1.2 * activeFromWork), isActiveAt(0.8 * activeFromWork)]).toEqual([true, false]);
+    expect([isActiveAt(1.2 * activeFromBatches), isActiveAt(0.8 * activeFromBatches)]).toEqual([true, false]);
   });
 
   test('does not begin while there is activity that has not been reported', () => {
     const [pace] = startIdle();
     pace.markActive();
-    pace.setIdle(true);
-    expect([pace.isIdle, pace.consumeActivity()]).toEqual([false, true]);
-    pace.setIdle(true);
-    expect(pace.isIdle).toBe(true);
+    pace.setQuiet(true);
+    expect([pace.isQuiet, pace.consumeActivity()]).toEqual([false, true]);
+    pace.setQuiet(true);
+    expect(pace.isQuiet).toBe(true);
   });
 });

@@ -64,7 +64,7 @@ export interface StoreOptions {
 
 /** Bytes read of each log at a time, before the app runs. */
 const startBytes = 16 * 1024 * 1024;
-/** An idle cluster takes a turn when a log has grown by so many bytes, so that a failover finds little of it unread. */
+/** A quiet cluster takes a turn when a log has grown by so many bytes, so that a failover finds little of it unread. */
 const bytesPerTurn = 16 * 1024;
 /** How long a worker that ends waits for room to restore deleted files, in milliseconds, and its pause between two attempts. */
 const [restoreMs, restoreAgainMs] = [3_000, 50];
@@ -79,9 +79,9 @@ export function openLogStore(
   const { node, incarnation } = run;
   const { deadlineMs, idleMs, absoluteMs, keyLifeMs, sessionSyncMs: syncMs } = welcome;
   let syncTimer: NodeJS.Timeout | null = null;
-  /** The turns of an idle cluster come too seldom for `--session-sync`. */
+  /** The turns of a quiet cluster come too seldom for `--session-sync`. */
   const syncSoon = (): void => {
-    if (syncMs === 0 || !processPace.isIdle || syncTimer !== null) return;
+    if (syncMs === 0 || !processPace.isQuiet || syncTimer !== null) return;
     syncTimer = setTimeout(() => {
       syncTimer = null;
       void syncUnlessBusy();
@@ -94,7 +94,7 @@ export function openLogStore(
     bytesMax,
     sparePath: join(dirname(folder), 'spare'),
     onAppend(bytes) {
-      processPace.addWork(bytes / bytesPerTurn);
+      processPace.addWork(bytes, bytesPerTurn);
       syncSoon();
     },
   });

@@ -84,7 +84,7 @@ export class Admin {
     if (found === null && !path.startsWith('/api/')) return this.#page(path, req, res);
     if (!isSameSite(headers)) throw new LimpetError('LIMPET_ADMIN_ORIGIN');
     const isTrusted = this.#isTrusted(req);
-    // Probes and scrapes come all day, and must not keep an idle cluster awake.
+    // Probes and scrapes come all day, and must not keep a quiet cluster awake.
     if (path.startsWith('/api/')) this.#pace.markActive();
     if (path.startsWith('/api/') || path === '/metrics') await this.#backend.refresh();
     if (path === eventsPath) {

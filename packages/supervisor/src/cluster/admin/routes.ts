@@ -22,7 +22,7 @@ export interface AdminRequest {
 export interface AdminBackend {
   readonly timeline: TimelineRecorder;
   readonly rates: Pick<Rates, 'history'>;
-  /** Resolves when the figures of an idle cluster are current. */
+  /** Resolves when the figures of a quiet cluster are current. */
   refresh(): Promise<void>;
   status(audience: Audience): Status;
   snapshot(audience: Audience): Snapshot;

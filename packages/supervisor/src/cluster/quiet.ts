@@ -9,8 +9,8 @@ import { watchNames } from '../run-directory/folder-watch.ts';
 import type { ClusterContext } from './context.ts';
 import { checkAwaited, collectReports } from './reports.ts';
 
-/** Longer than the intervals of all reports, so that the figures are complete when the cluster becomes idle. */
-const idleAfterMs = 2_500;
+/** Longer than the intervals of all reports, so that the figures are complete when the cluster becomes quiet. */
+const quietAfterMs = 2_500;
 /** The files are watched from then on. So each process checks them once more after the watch has begun, and no change is missed. */
 const watchAfterMs = 1_000;
 const checkMs = 250;
@@ -20,20 +20,20 @@ const eventPauseMs = 50;
 type Watcher = { close(): void };
 
 /**
- * Declares the cluster idle when its processes have done no more than serve some requests for a while, and wakes all of them when one has
- * more to do. An idle cluster does not poll: a death shows by the exit event or the closed link, a hang by a request that waits, and a file
+ * Declares the cluster quiet when its processes have done no more than serve some requests for a while, and wakes all of them when one has
+ * more to do. A quiet cluster does not poll: a death shows by the exit event or the closed link, a hang by a request that waits, and a file
  * by the events of its folder. Returns the function that ends this.
  */
-export function watchIdleness(cluster: ClusterContext): () => void {
+export function watchQuietness(cluster: ClusterContext): () => void {
   const { pace } = cluster.environment;
   let activeAtMs = performance.now();
   let watchers: Watcher[] = [];
   const unwatch = (): void => {
     for (const watcher of watchers.splice(0)) watcher.close();
   };
-  pace.onChange((isIdle) => {
-    cluster.control.broadcast({ kind: 'idle', isIdle });
-    if (!isIdle) cluster.health.resume();
+  pace.onChange((isQuiet) => {
+    cluster.control.broadcast({ kind: 'idle', isIdle: isQuiet });
+    if (!isQuiet) cluster.health.resume();
   });
   const stop = pace.every(checkMs, () => {
     if (isBusy(cluster)) pace.markActive();
@@ -41,8 +41,8 @@ export function watchIdleness(cluster: ClusterContext): () => void {
     const quietMs = performance.now() - activeAtMs;
     if (quietMs < watchAfterMs) unwatch();
     else if (watchers.length === 0) watchers = watchFolders(cluster);
-    else if (pace.isIdle) void collectReports(cluster);
-    else if (quietMs >= idleAfterMs) pace.setIdle(true);
+    else if (pace.isQuiet) void collectReports(cluster);
+    else if (quietMs >= quietAfterMs) pace.setQuiet(true);
   });
   return () => {
     stop();

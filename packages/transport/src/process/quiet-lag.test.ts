@@ -1,12 +1,12 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { watchIdleLag } from './idle-lag.ts';
 import { Pace } from './pace.ts';
+import { watchQuietLag } from './quiet-lag.ts';
 
 function startIdle() {
   const [pace, clock] = [new Pace(), { busyMs: 0 }];
-  onTestFinished(watchIdleLag(pace, () => clock.busyMs));
-  pace.setIdle(true);
+  onTestFinished(watchQuietLag(pace, () => clock.busyMs));
+  pace.setQuiet(true);
   const work = async (ms: number): Promise<void> => {
     clock.busyMs += ms;
     await nextIteration();
@@ -14,7 +14,7 @@ function startIdle() {
   return { pace, clock, work };
 }
 
-test('reports the longest iteration of an idle process, and not the sum of all', async () => {
+test('reports the longest iteration of a quiet process, and not the sum of all', async () => {
   const { pace, work } = startIdle();
   for (const ms of [300, 1_200, 300, 300]) await work(ms);
   expect(pace.consumeLagMs()).toBe(1_200);
