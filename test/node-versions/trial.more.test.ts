@@ -118,6 +118,9 @@ describe('the trial of a deploy on one node', () => {
       try { require('absent'); } catch {}
       exports.word = 'new';`;
     await site.expectPass({ 'routes.js': routes, 'draft.js': 'function (' }, 'started another process');
+    // The running worker has loaded routes.js, and the next version no longer does.
+    const withoutRoutes = `require('pino')${logger} const word = 'new'; ${serve}`;
+    await site.expectPass({ 'app.js': withoutRoutes, 'routes.js': "require('absent');" }, 'started another process');
   });
 
   test("takes no alias of the app's own for a missing package", async () => {

@@ -56,8 +56,8 @@ async function compileFrom(file: string, isFromEntry: boolean): Promise<void> {
   compiledFiles.add(file);
   const compiled = await compileFile(file);
   if ('fault' in compiled) reportFault(compiled.fault);
-  // The worker also lists an ES module that has failed to load, and without which the app runs.
-  if (compiled.missing && (isFromEntry || !compiled.isModule)) missingPackages.push({ file, error: compiled.missing });
+  // The new version may do without a file that the old one has loaded.
+  if (compiled.missing && isFromEntry) missingPackages.push({ file, error: compiled.missing });
   if (changes === null) return;
   const loaded = compiled.loads.filter((path) => path.startsWith('.')).flatMap((path) => resolveFrom(file, path));
   for (const next of loaded.filter(isOwnFile)) await compileFrom(next, isFromEntry);

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import Module, { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -19,7 +19,6 @@ interface SoundFile {
   readonly loads: readonly string[];
   /** Node's error for one of them that is a package, and is not installed. */
   readonly missing?: unknown;
-  readonly isModule?: boolean;
 }
 
 export type Compiled = SoundFile | { readonly fault: CompileFault };
@@ -48,11 +47,14 @@ export async function compileFile(file: string): Promise<Compiled> {
   const { code, message } = Object(fault?.error);
   // Node has the same code for a missing file, which the app may write at its start.
   const isMissing = code === 'ERR_MODULE_NOT_FOUND' && message.startsWith('Cannot find package');
-  return { loads, isModule: true, missing: isMissing ? fault?.error : undefined };
+  return { loads, missing: isMissing ? fault?.error : undefined };
 }
 
+/** Some packages let an app require its own folders without `./`. */
+const mayBeAlias = (specifier: string): boolean => specifier.includes('/') && existsSync(specifier.replace(/\/.*/, ''));
+
 function findMissingPackage(file: string, specifiers: readonly string[]): unknown {
-  for (const specifier of specifiers.filter((one) => packagePattern.test(one))) {
+  for (const specifier of specifiers.filter((one) => packagePattern.test(one) && !mayBeAlias(one))) {
     try {
       createRequire(file).resolve(specifier);
     } catch (error) {
