@@ -9,8 +9,8 @@ import { lingerMs, onHead } from './response.ts';
 
 /** How long a request waits for the lock outside a cluster. */
 export const waitMsDefault = 10_000;
-/** Requests of one session that wait for one lock. */
-export const waitersMax = 100;
+/** Requests of one session that wait for one lock: as many as `--session-requests` lets in by default. */
+export const waitersMax = 1_024;
 
 type LockWaiter = () => void;
 
