@@ -146,3 +146,21 @@ describe('a version', () => {
     expect(judgeAfter([1_000, 1, 1]).doubt()).toMatch(/^its only request has failed\. .* --ready-path/);
   });
 });
+
+test('does not hold an outage against a deploy if the old version, after a long good life, has met it too', () => {
+  const totals = new Map<string, typeof noTraffic>();
+  const judge = new ResponseJudge(
+    { responsesOf: () => noTraffic, requestsOf: (name) => totals.get(name) ?? noTraffic },
+    { readyPath: null, readyTimeoutMs: 60_000, watch: false },
+    () => {},
+  );
+  const next = { slot: { id: 'n3', version: { name: 'v2' } }, incarnation: 1, readyAt: 0 };
+  const failureAfter = (name: string, requests: number, errors: number): string | null => {
+    totals.set(name, { ...noTraffic, requests, errors });
+    judge.sample([old, next], 60_000);
+    return judge.failureOf({ name: 'v2', errorsMax: 5 }, 'v1');
+  };
+  failureAfter('v1', 10_000, 0);
+  expect(failureAfter('v2', 10, 5)).toContain('5 of its last 10');
+  expect(failureAfter('v1', 10_020, 10)).toBeNull();
+});

@@ -56,6 +56,8 @@ interface VersionRecord {
   readonly readyAts: Map<string, number>;
   /** All responses but those of its first moment. */
   later: ResponseCounts;
+  /** Its last `requestsMin` responses or more, however old. */
+  latest: readonly ResponseSample[];
   samples: readonly ResponseSample[];
 }
 
@@ -105,6 +107,7 @@ export class ResponseJudge {
     for (const [name, record] of this.#versions) {
       const added = takeSample(record, this.#figures.requestsOf(name), Math.max(...record.readyAts.values()), nowMs);
       record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(sample))]);
+      record.latest = keepLatest([...record.latest, ...added]);
       record.samples = keepRecent([...record.samples, ...added], nowMs);
     }
   }
@@ -114,6 +117,7 @@ export class ResponseJudge {
       counted: noResponses,
       readyAts: new Map(),
       later: noResponses,
+      latest: [],
       samples: [],
     };
     this.#versions.set(version, record);
@@ -176,10 +180,11 @@ export class ResponseJudge {
     return `${errors} of its last ${requests} requests failed, more than ${errorsMax} %`;
   }
 
-  /** On a quiet site, one route that has always failed can be a large share. So the old version's share is allowed twice over. */
+  /** On a quiet site, one route that fails anyway can be a large share. So the old version's share, in all or of late, is allowed twice over. */
   #judgeAll(name: string, errorsMax: number, replaced: string): string | null {
     const later = this.#versions.get(name)?.later ?? noResponses;
-    const limit = Math.max(errorsMax, 2 * failedPercentOf(this.#figures.requestsOf(replaced)));
+    const old = [this.#figures.requestsOf(replaced), sumOf(this.#versions.get(replaced)?.latest ?? [])];
+    const limit = Math.max(errorsMax, ...old.map((counts) => 2 * failedPercentOf(counts)));
     if (later.errors < quietErrorsMin || failedPercentOf(later) <= limit) return null;
     return `${later.errors} of its last ${later.requests} requests failed, more than ${errorsMax} %`;
   }
@@ -222,6 +227,9 @@ const isOfFirstMoment = ({ atMs, readyAt }: ResponseSample): boolean => atMs - r
 
 const keepRecent = (samples: readonly ResponseSample[], nowMs: number): readonly ResponseSample[] =>
   samples.filter(({ atMs }) => nowMs - atMs < evidenceMs);
+
+const keepLatest = (samples: readonly ResponseSample[]): readonly ResponseSample[] =>
+  sumOf(samples.slice(1)).requests >= requestsMin ? keepLatest(samples.slice(1)) : samples;
 
 const sumOf = (samples: readonly ResponseCounts[]): ResponseCounts =>
   samples.reduce(
