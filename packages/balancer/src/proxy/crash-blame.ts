@@ -22,6 +22,9 @@ export interface BlameContext extends RequestServices {
   readonly quarantine: CrashQuarantine;
 }
 
+/** The share of its deadline for which a request that may hang a worker waits for a second node. */
+const spareNodeShare = 0.75;
+
 /** The `CrashSuspects.hash` of the request's route. */
 export function routeHashOf(head: Pick<RequestHead, 'method' | 'path' | 'pathBytes'>): number {
   const { method, pathBytes } = head;
@@ -66,15 +69,24 @@ export class CrashBlame {
   admit(): ForwardStep {
     const standing = this.#standing;
     if (standing.kind === 'free') return null;
-    if (standing.kind === 'refused') return this.#tryOrRefuse(standing);
-    const { waitLeftMs } = this.#request;
-    const waitMs = standing.isCertain ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2);
-    return this.#enterQuarantine(waitMs).then((isIn) => {
-      // The requests before it in the quarantine may have crashed more workers.
-      const now = this.#standing;
-      if (now.kind === 'refused') return this.#tryOrRefuse(now);
-      return isIn || !standing.isCertain ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED');
-    });
+    return standing.kind === 'refused' ? this.#tryOrRefuse(standing) : this.#admitWatched(standing.isCertain === true);
+  }
+
+  async #admitWatched(isCertain: boolean): Promise<FinalResult | null> {
+    const { cluster, suspects } = this.#context;
+    const request = this.#request;
+    // If it is the cause after all, it must not hang the last node.
+    const hasSpareNode = (): boolean => cluster.isWhole || (cluster.view?.ring.length ?? 0) > 1;
+    if (!isCertain && suspects.wasAlone(this.#route, performance.now())) {
+      request.sessionPermit?.place.withdraw();
+      await request.waitUntil(hasSpareNode, spareNodeShare * request.waitLeftMs);
+    }
+    const { waitLeftMs } = request;
+    const isIn = await this.#enterQuarantine(isCertain ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2));
+    // The requests before it in the quarantine may have crashed more workers.
+    const now = this.#standing;
+    if (now.kind === 'refused') return this.#tryOrRefuse(now);
+    return isIn || !isCertain ? null : request.giveUp('LIMPET_NOT_EXECUTED');
   }
 
   /** After the pause, and while all nodes serve, one request is let through as a trial. */
@@ -180,7 +192,8 @@ export class CrashBlame {
     const isBystander = !isSingledOut && (thrower !== undefined || eventStreams.has(down));
     // The only open request may have waited for its database while a timer ended the worker.
     const isCertain = this.#isSerial || (thrower === id && !isAnswered);
-    if (!isBystander) suspects.recordCrash(this.#route, session, { ended, isCertain }, performance.now());
+    if (!isBystander)
+      suspects.recordCrash(this.#route, session, { ended, isCertain, wasAlone: isSingledOut }, performance.now());
     if (!isAnswered) return suspicion;
     return suspicion === 'alone' ? 'among' : 'unsure';
   }

@@ -6,7 +6,7 @@ import { type Death, nodeIdAt } from '@limpet/core';
 import { processPace } from '@limpet/transport';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { get, raw, TestCluster, type TestWorker, until, type WorkerHandler } from '../../testing/harness.ts';
-import { promptCloseMs } from '../limits/limits.ts';
+import { promptCloseMs, quarantineWaitMs } from '../limits/limits.ts';
 
 const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
 let cluster: TestCluster;
@@ -115,6 +115,20 @@ test('serves a page to many users side by side, although it was the only open re
   await until(() => responses.length === later.length);
   for (const response of responses) response.end();
   for (const { status } of await Promise.all(later)) expect(status).toBe(200);
+});
+
+test('keeps such a page from the last node while the other one returns', async () => {
+  const end = await startBlocked(2, 1, (_, response) => void response.end());
+  const report = raw(port, get('/report', [cookie]));
+  await letBalancerRun();
+  end('self');
+  await until(() => warnings.includes('a request may have ended the node that ran it'));
+  const later = raw(port, get('/report'));
+  await sleep(quarantineWaitMs + 200);
+  expect(urlsAt(cluster.worker(n2))).toEqual([]);
+  cluster.settle();
+  await report;
+  expect((await later).status).toBe(200);
 });
 
 test('does not count a crash against a long poll that the living worker had closed', async () => {

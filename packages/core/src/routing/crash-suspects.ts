@@ -62,8 +62,10 @@ export interface CrashTrial {
 export interface CrashEvidence {
   /** Address of the worker. One death counts once, however many requests it ended. */
   readonly ended: string;
-  /** No other request ran there, or no other suspect. */
+  /** Its own code has thrown, or no other suspect ran there. */
   readonly isCertain: boolean;
+  /** No other request ran there, though a timer may have. */
+  readonly wasAlone?: boolean;
 }
 
 /** How likely a request is the cause, lowest first: its route has responded lately, a route of its family has, or none has. */
@@ -72,6 +74,7 @@ type Likelihood = 0 | 1 | 2;
 interface CrashRecord {
   readonly atMs: number;
   readonly isCertain: boolean;
+  readonly wasAlone: boolean;
   readonly weight: number;
 }
 
@@ -144,12 +147,17 @@ export class CrashSuspects {
   }
 
   /** Records a crash during this request. A likelier request of the same crash can still clear it. */
-  recordCrash(route: string, session: SessionId | null, { ended, isCertain }: CrashEvidence, nowMs: number): void {
+  recordCrash(
+    route: string,
+    session: SessionId | null,
+    { ended, isCertain, wasAlone = false }: CrashEvidence,
+    nowMs: number,
+  ): void {
     const family = familyOf(route);
     const likelihood = this.isAnswered(route) ? 0 : family !== null && this.isAnswered(family) ? 1 : 2;
     if (!this.#isLikeliest(ended, likelihood)) return;
     const isDoubtful = !isCertain && likelihood === 0;
-    const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
+    const death: CrashRecord = { atMs: nowMs, isCertain, wasAlone, weight: isDoubtful ? doubtfulWeight : 1 };
     // Each path counts once, so that one broken page does not close its siblings.
     const isOfFamily = session === null && family !== null && likelihood > 0;
     if (isOfFamily && (!this.#routes.has(route) || this.#families.get(family)?.hasTrial))
@@ -209,6 +217,11 @@ export class CrashSuspects {
     if (this.isAnswered(route)) return free;
     if (session !== null) return this.#countCrashedRoutes(session, nowMs) > 1 ? watched : free;
     return read(this.#families, familyOf(route) ?? '', nowMs) === null ? free : watched;
+  }
+
+  /** Whether a request of this route was the only one in a crash, and none has been served since. */
+  wasAlone(route: string, nowMs: number): boolean {
+    return [...(read(this.#routes, route, nowMs)?.deaths.values() ?? [])].some(({ wasAlone }) => wasAlone);
   }
 
   /** Makes this request the trial of all refusals that apply to it. They let no other request through until it has ended. */
