@@ -48,7 +48,7 @@ export async function serveUntilLull(
 }
 
 /** Its client reconnects by itself, and it may never end. Headers that are passed to `writeHead` are only in `_header`. */
-const isEventStream: RequestTest = ({ response }) =>
+export const isEventStream: RequestTest = ({ response }) =>
   response?.req.method === 'GET' &&
   /^content-type: *text\/event-stream/im.test(String(Reflect.get(response, '_header')));
 

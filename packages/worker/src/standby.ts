@@ -2,13 +2,22 @@ import type { RunningRequest } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { ControlClient } from './control/control-client.ts';
 import type { ExtraPorts } from './listen/extra-ports.ts';
-import { isGet, isSocketLike, serveUntilLull } from './lull.ts';
+import { isEventStream, isGet, isSocketLike, serveUntilLull } from './lull.ts';
 
 /** The app has decided what it responds, and the rest depends on how fast the client reads. */
 const isDownload = (run: RunningRequest): boolean =>
   run.response !== null && (run.response.writableEnded || (isGet(run) && run.response.headersSent));
 
 const isExempt = (run: RunningRequest): boolean => isSocketLike(run) || isDownload(run);
+
+/** Their clients reconnect to the new version. New sockets stay open, because a rollback may bring the users back. */
+function closeSockets({ options: { webSockets, running } }: AppRequestHandler, spreadMs: number): void {
+  void webSockets.closeAll(spreadMs);
+  webSockets.acceptAgain();
+  const streams = running.open().filter(isEventStream);
+  for (const [at, run] of streams.entries())
+    setTimeout(() => run.isLingering || run.response?.destroy(), (spreadMs * (at + 1)) / streams.length).unref();
+}
 
 /**
  * Carries out `stand-by`: the worker comes to a point at which its app serves nobody, so that another worker can serve all users from then
@@ -53,5 +62,6 @@ export function standByOnRequest(control: ControlClient, handler: AppRequestHand
   control.onMessage((message) => {
     if (message.kind === 'stand-by') void standBy(message.sequence, message.graceMs);
     else if (message.kind === 'serve') endHold();
+    else if (message.kind === 'close-sockets') closeSockets(handler, message.spreadMs);
   });
 }

@@ -219,6 +219,7 @@ export class OperationsSupervisor {
       case 'instance':
       case 'accepted':
       case 'kill-if-hung':
+      case 'close-sockets':
       case 'version-removed':
       case 'app-applied':
       case 'warn-once':

@@ -254,7 +254,7 @@ describe('the parallel first calls of a client', () => {
     return async (paths: readonly string[], lines: readonly string[] = program) => {
       const calls: ReturnType<typeof raw>[] = [];
       for (const path of paths) {
-        calls.push(raw(port, get(path, lines)));
+        calls.push(raw(port, get(path, lines).replace('GET /post', 'POST /post')));
         await until(() => held.length === calls.length);
       }
       for (const call of calls) {
@@ -267,7 +267,8 @@ describe('the parallel first calls of a client', () => {
 
   test.each([
     { nodes: 2, what: 'a fresh cluster' },
-    { nodes: 2, what: 'an app that signs in with a JWT', before: ['/token'] },
+    { nodes: 2, what: 'an app with a store of its own', before: ['/id'], welcome: { hasOwnStore: true } },
+    { nodes: 1, what: 'an app that has set a JWT, which it may also keep', before: ['/token'] },
     { nodes: 2, what: "an app with Limpet's sessions", before: ['/id'], hasLimpetSessions: true },
     { nodes: 1, what: 'an app that has set a session id', before: ['/id'] },
     { nodes: 1, what: "an app that has set a user's number", before: ['/number'] },
@@ -280,10 +281,21 @@ describe('the parallel first calls of a client', () => {
     expect(new Set(responses.map(({ body }) => body)).size).toBe(nodes);
   });
 
+  test('reach one node once a client with cookies has sent a token', async () => {
+    const call = await start();
+    const jar = (await call(['/post'])).flatMap(({ head }) => cookiesOf(head));
+    await call(['/'], [...showing(jar), 'Authorization: Bearer 1']);
+    const responses = await call(Array(8).fill('/post'));
+    expect(new Set(responses.map(({ body }) => body)).size).toBe(1);
+  });
+
   test.each([
     ['/id', '/'],
     ['/', '/id'],
     ['/number', '/'],
+    ['/token', '/'],
+    ['/post', '/'],
+    ['/', '/post'],
   ])("keep the app's very first sign-in, with %s before %s", async (...paths) => {
     const call = await start();
     const responses = await call(paths);

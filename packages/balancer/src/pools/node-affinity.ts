@@ -1,7 +1,7 @@
 import {
   type CandidateAddress,
   type DetectedId,
-  isState,
+  isSafe,
   type Member,
   mcpHeader,
   type NodeId,
@@ -16,7 +16,6 @@ import { AffinityResolver } from '../affinity/affinity-resolver.ts';
 import { connectionOf, mayNameId, openingBytes, opensConnection } from '../affinity/connection-ids.ts';
 import { nodeCandidates, nodeStickiness, nodeTag, planNodePool } from '../affinity/node-pool.ts';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
-import { cookiesSet } from '../affinity/session-ids.ts';
 import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { findSession } from '../rules/find-session.ts';
@@ -58,10 +57,14 @@ export class NodeAffinity {
   readonly #withSessions = new Set<number>();
   /** A response has set a session id of the app's own. */
   #hasIds = false;
-  /** A response has set a cookie that may stand for something in the app's memory, unlike a JWT. */
-  #hasPlainCookies = false;
+  /** The app has set a cookie, or a client that keeps cookies has sent it a token. Either may stand for something in the app's memory. */
+  hasCredentials = false;
+  /** The app's sessions are known to be in a store outside its processes. */
+  hasOwnStore = false;
   /** When the ungrouped call of a program last got Limpet's cookie, in the time of `performance.now()`. */
   ungroupedCookieMs = Number.NEGATIVE_INFINITY;
+  /** The same for a call that may have signed in, such as a POST. */
+  ungroupedWriteMs = Number.NEGATIVE_INFINITY;
 
   constructor(table: PinTable, misses: AffinityMissLog, sharePins: () => void) {
     this.#table = table;
@@ -102,9 +105,9 @@ export class NodeAffinity {
     return this.#isNeeded !== false && (this.#misses.losesMemory || this.hasSeenSignIn);
   }
 
-  /** A response may have begun a session of the app's own. */
+  /** A response may have begun a session in the app's process. */
   get hasSeenSignIn(): boolean {
-    return this.#hasIds || this.#hasPlainCookies;
+    return !this.hasOwnStore && (this.#hasIds || this.hasCredentials);
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
@@ -180,11 +183,7 @@ export class NodeAffinity {
   }
 
   /** Shares new pins with the other balancers. `given`: the id that the app has set. */
-  onResponse(response: ResponseForAffinity, given: DetectedId | null): void {
-    if (!this.#hasPlainCookies && response.setCookies.length > 0)
-      this.#hasPlainCookies = cookiesSet(response, Date.now()).some(
-        ({ name, value }) => !isState(value) && !name.endsWith('.sig'),
-      );
+  onResponse(given: DetectedId | null): void {
     if (given !== null) this.#hasIds = true;
     this.#sharePins();
   }
@@ -280,11 +279,17 @@ export class NodeAffinityRequest {
   #learn(resolver: AffinityResolver, response: ResponseForAffinity, isBare: boolean): readonly string[] {
     const affinity = this.#affinity;
     const { isUngrouped } = resolver;
-    resolver.mayHaveCookie = isUngrouped && affinity.ungroupedCookieMs > this.#request.receivedMs;
-    const isAfterSignIn = isUngrouped && affinity.hasSeenSignIn && response.setCookies.length === 0;
+    const { head, receivedMs } = this.#request;
+    resolver.mayHaveCookie = isUngrouped && affinity.ungroupedCookieMs > receivedMs;
+    const isRead = isSafe(head.method);
+    const mayBeSignedIn = affinity.hasSeenSignIn || (isRead && affinity.ungroupedWriteMs > receivedMs);
+    const isAfterSignIn = isUngrouped && mayBeSignedIn && response.setCookies.length === 0;
     const lines = resolver.onResponse(response, choiceInputsNow(), isBare || isAfterSignIn);
-    affinity.onResponse(response, resolver.given);
-    if (isUngrouped && lines.length > 0) affinity.ungroupedCookieMs = performance.now();
+    affinity.hasCredentials ||= response.setCookies.length > 0 || (this.isPinned && head.lines.has('authorization'));
+    affinity.onResponse(resolver.given);
+    if (!isUngrouped || lines.length === 0) return lines;
+    affinity.ungroupedCookieMs = performance.now();
+    if (!isRead) affinity.ungroupedWriteMs = affinity.ungroupedCookieMs;
     return lines;
   }
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Welcome } from '@limpet/config';
 import {
+  acceptsNewSessions,
   assert,
   compareViews,
   createRank,
@@ -93,10 +94,10 @@ export class ClusterState {
     return last !== undefined && this.view !== null && compareViews(this.view, last) <= 0;
   }
 
-  /** Whether the member has left the ring, or is about to, without having died. */
+  /** Whether the member has lost its users, or is about to, without having died. */
   isReplaced(member: Member): boolean {
-    const isInRing = this.isListed(member) && this.view?.ring.includes(member.id) === true;
-    return this.deathOf(member) === null && (this.isRestarting || !isInRing);
+    const hasUsers = this.isListed(member) && this.view !== null && acceptsNewSessions(this.view, member.id);
+    return this.deathOf(member) === null && (this.isRestarting || !hasUsers);
   }
 
   /** Whether some member can be given a request, and does not hang. */

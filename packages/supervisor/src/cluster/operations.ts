@@ -136,7 +136,9 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
 function performOnWorker(
   cluster: ClusterContext,
   worker: WorkerProcess,
-  effect: EffectOf<'run' | 'instance' | 'inspect' | 'accepted' | 'kill-if-hung' | 'signal' | 'stop' | 'dismiss'>,
+  effect: EffectOf<
+    'run' | 'instance' | 'inspect' | 'accepted' | 'kill-if-hung' | 'close-sockets' | 'signal' | 'stop' | 'dismiss'
+  >,
 ): void {
   const { workers, control } = cluster;
   const { running, incarnation } = worker;
@@ -163,6 +165,9 @@ function performOnWorker(
       cluster.emit({ kind: 'node-ready', node: worker.slot.id, incarnation, notes: worker.ports });
       workers.checkMemory(worker);
       cluster.health.step({ kind: 'ready', node: worker.slot.id, incarnation });
+      break;
+    case 'close-sockets':
+      control.send(running.entry, { kind: 'close-sockets', spreadMs: cluster.options.drainMs });
       break;
     case 'kill-if-hung':
       cluster.health.killIfHung(worker, effect.afterMs);

@@ -48,7 +48,7 @@ export class WebSockets {
   async closeAll(spreadMs: number): Promise<void> {
     this.#isClosing = true;
     const ends = [...this.#open];
-    for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length);
+    for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length).unref();
     if (this.#open.size > 0) await new Promise<void>((resolve) => this.#waiting.add(resolve));
   }
 

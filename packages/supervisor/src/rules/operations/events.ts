@@ -173,6 +173,8 @@ export type OperationEffect =
   | { readonly kind: 'accepted'; readonly worker: WorkerState }
   /** `afterMs`: for how long it must have been silent. Default: as long as a stopped process. */
   | { readonly kind: 'kill-if-hung'; readonly worker: WorkerState; readonly afterMs?: number }
+  /** Its users have moved, and their WebSockets and event streams are to follow. */
+  | { readonly kind: 'close-sockets'; readonly worker: WorkerState }
   /** `why`: the failure to show for it. */
   | {
       readonly kind: 'signal';

@@ -22,6 +22,15 @@ import type { OperationStep } from './state.ts';
 const stepsRemedy =
   'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which rolls nothing back for failed requests';
 
+const readyRemedy =
+  'Users change over as soon as the new nodes listen. If the app cannot serve by then, start Limpet with --ready-path <path>';
+
+/** What may have made a sound version fail requests. */
+function findRemedy({ facts, options }: OperationStep): string | undefined {
+  if (facts.hasSessions()) return stepsRemedy;
+  return options.readyPath === null && !options.waitReady ? readyRemedy : undefined;
+}
+
 export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
   const { state, desired, facts, nowMs } = step;
   const from = desired.versionNamed(rollout.from);
@@ -31,7 +40,13 @@ export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
   const isInRing = (node: NodeId): boolean => state.ring.includes(node);
   const isPublished = isPlacementPublished(step.state);
   const hasAllUsers = rollout.part === 1 && isPublished && (state.view?.slowStart?.shift ?? 1) === 1;
-  if (hasAllUsers) state.watchedSinceMs ??= nowMs;
+  if (hasAllUsers && state.watchedSinceMs === null) {
+    state.watchedSinceMs = nowMs;
+    // A socket at an old node would miss what its user's requests cause at the new one. Without a watch, the drains follow at once.
+    for (const worker of state.workers)
+      if (rollout.overMs > 0 && from.nodes.includes(worker.slot.id))
+        step.effects.push({ kind: 'close-sockets', worker });
+  }
   const hasErrors = facts.requestsOf(to.name).errors > 0;
   const next = decideRollout(rollout, from.nodes.length > 0, {
     nowMs: facts.epochMs,
@@ -62,8 +77,7 @@ export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
       return;
     case 'back': {
       const why = failure ?? ownReason(next.why);
-      const mayBeDueToSteps = rollout.part > 0 && hasErrors && facts.hasSessions();
-      rollBack(step, to, why, mayBeDueToSteps ? stepsRemedy : undefined);
+      rollBack(step, to, why, rollout.part > 0 && hasErrors ? findRemedy(step) : undefined);
       return;
     }
     default:
