@@ -119,9 +119,10 @@ export class NodeRetry {
       warnRateLimited(this.#context.log, `cut by ${about.node}`, about, 'a node broke off its response');
     const isEventStream = this.#context.eventStreams.has(this.#request.down);
     if (!isEventStream) warn();
+    const wasReplaced = this.#context.cluster.isReplaced(upstream.member);
     const end = await this.#awaitDeath({ back: 'part' }, upstream);
     // Limpet itself closes the event streams of a worker that it replaces.
-    if (isEventStream && !this.#context.cluster.isReplaced(upstream.member)) warn();
+    if (isEventStream && !wasReplaced && !this.#context.cluster.isReplaced(upstream.member)) warn();
     if (end.kind === 'died' && end.suspicion === 'alone') this.#blame.reportCulprit();
     return { kind: 'done' };
   }

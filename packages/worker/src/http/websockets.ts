@@ -47,8 +47,14 @@ export class WebSockets {
   /** Spreads the closes over `spreadMs`, so that clients do not all reconnect at once. Resolves when all are closed. */
   async closeAll(spreadMs: number): Promise<void> {
     this.#isClosing = true;
-    const ends = [...this.#open];
-    for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length).unref();
+    const nowMs = performance.now();
+    // The drain after a deploy finds sockets that have their time already.
+    const ends = [...this.#open].filter(({ closesAtMs }) => closesAtMs > nowMs + spreadMs);
+    for (const [i, end] of ends.entries()) {
+      const afterMs = (spreadMs * i) / ends.length;
+      end.closesAtMs = nowMs + afterMs;
+      setTimeout(() => end.goAway(), afterMs).unref();
+    }
     if (this.#open.size > 0) await new Promise<void>((resolve) => this.#waiting.add(resolve));
   }
 
@@ -59,6 +65,7 @@ export class WebSockets {
 }
 
 class WebSocketEnd {
+  closesAtMs = Number.POSITIVE_INFINITY;
   readonly #socket: Socket;
   readonly #frames = new OutgoingFrames();
   #isLeaving = false;
