@@ -51,7 +51,7 @@ describe('a worker that joins', () => {
     expect(shares).toEqual([1 / 256, 1 / 64, 1 / 16, 1 / 8]);
   });
 
-  test('begins with more users after a restart', () => {
+  test('begins with more users after a restart, and each step doubles them', () => {
     const membership = settledWith([n1, n2, n3]);
     makeBusy(membership);
     membership.step(drain(n3), 0);
@@ -62,7 +62,9 @@ describe('a worker that joins', () => {
     reportAll(membership);
     expect(shareOf(membership)).toBe(1 / 16);
     membership.step({ kind: 'tick' }, stepMsMax);
-    expect(shareOf(membership)).toBe(1 / 8);
+    const shares = [shareOf(membership)];
+    for (let step = 0; step < 3; step++) shares.push(report(membership, n3, 0) && shareOf(membership));
+    expect(shares).toEqual([1 / 8, 1 / 4, 1 / 2, 1]);
   });
 
   test('gets its whole share at once in a quiet cluster, and long after a burst', () => {
@@ -86,7 +88,7 @@ describe('a worker that joins', () => {
     const membership = returned();
     let before = primariesOf(membership);
     expect(before.filter((node) => node === n3).length / ids.length).toBeCloseTo(1 / 33, 1);
-    for (const share of [1 / 8, 1 / 4, 1 / 2, 1]) {
+    for (const share of [1, 2, 3, 4, 5, 6, 7, 8].map((eighths) => eighths / 8)) {
       report(membership, n3, 0.1);
       const after = primariesOf(membership);
       expect([shareOf(membership), new Set(after.filter((node, at) => node !== before[at]))]).toEqual([
@@ -124,7 +126,7 @@ describe('a worker that joins', () => {
     const membership = returned();
     membership.step(drain(n1), 0);
     expect(told([...reportAll(membership), ...membership.step({ kind: 'tick' }, 0)])).toEqual([]);
-    for (let step = 0; step < 4; step++) report(membership, n3, 0);
+    for (let step = 0; step < 8; step++) report(membership, n3, 0);
     expect(told([...reportAll(membership), ...membership.step({ kind: 'tick' }, 0)])).toEqual([
       'settled',
       'n2,n3 (n1 leaves)',

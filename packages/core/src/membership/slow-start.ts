@@ -19,6 +19,8 @@ export const loadReportMs = 200;
 export const stepMsMax = 3_000;
 /** The factors by which a step raises the share. The larger one holds below `slowStartShare`. */
 const [factor, firstFactor] = [2, 4];
+/** A step gives a returning node this share at most. It is in no hurry, and half of its users at once would overrun its cold code. */
+const returnStepMax = 1 / 8;
 /** A new process keeps up while its event loop is busy for less than this share of the time: twice the load still leaves it room. */
 const keepsUpBelow = 0.3;
 /** Below this many requests a second for each member, a request finds even cold code idle, and steps would only delay the join. */
@@ -108,7 +110,9 @@ export class SlowStart {
     if (!this.isBusy(view, nowMs)) return withShares(view, noSlowStart);
     if (stepMs < stepMsMax && !this.#keepUp(cold, view)) return null;
     const raise = (share = 1): number => Math.max(share * factor, Math.min(share * firstFactor, slowStartShare));
-    const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share]) => [node, raise(share)]));
+    const next = (node: string, share = 1): number =>
+      Math.min(raise(share), this.#returning.has(node) ? share + returnStepMax : 1);
+    const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share]) => [node, next(node, share)]));
     return withShares(view, { nodes, shift: Math.min(1, raise(shares.shift)) });
   }
 
