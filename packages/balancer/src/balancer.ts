@@ -1,4 +1,4 @@
-import type { AddressInfo, ListenOptions } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import type { Welcome } from '@limpet/config';
 import { clientLimitsDefault } from '@limpet/config/client-limits';
 import {
@@ -12,10 +12,13 @@ import {
 } from '@limpet/core';
 import {
   every,
+  findDuplicateFds,
   InputTimeout,
+  listenFd,
   lowerHelperPriority,
   processPace,
   readOpenFilesMax,
+  redirectFd,
   SupervisorLink,
   type SupervisorMessage,
   watchUsage,
@@ -24,7 +27,7 @@ import { exceptions } from './connection/exceptions.ts';
 import { Tls } from './connection/tls.ts';
 import { warnOfIgnoredProxy } from './http/forwarded.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
-import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
+import { type BalancerIdentity, spawnSibling } from './launch.ts';
 import {
   ConnectionBudget,
   CrashQuarantine,
@@ -42,7 +45,7 @@ import {
   trafficMs,
   tunnelsMax,
 } from './limits/limits.ts';
-import { HttpListener } from './listener/http-listener.ts';
+import { HttpListener, type ListenTarget } from './listener/http-listener.ts';
 import { ClientRefusals, createLog, type Logger, logException } from './log/log.ts';
 import { Pools } from './pools/pools.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
@@ -58,9 +61,9 @@ export interface BalancerOptions {
   /** The folder of the cluster's sockets. */
   readonly sockets: string;
   /** Where clients connect: in production the descriptor bound by the supervisor. */
-  readonly listen: ListenOptions & { readonly fd?: number };
+  readonly listen: ListenTarget;
   /** The listener that redirects plain HTTP to HTTPS, if that is configured. */
-  readonly redirect: ListenOptions & { readonly fd?: number };
+  readonly redirect: ListenTarget;
   readonly log: Logger & { level?: string };
   /** Overrides the defaults in limits.ts. */
   readonly bounds?: {
@@ -468,7 +471,7 @@ export function startBalancer(
     name,
     incarnation,
     sockets,
-    listen: { fd: listenFd },
+    listen: { fd: listenFd, duplicates: findDuplicateFds() },
     redirect: { fd: redirectFd },
     log,
     onEnd,

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { assertStarter, type FromSupervisor, type ToSupervisor } from '@limpet/core';
-import { planDescriptors } from '@limpet/transport';
+import { listenFd, planDescriptors, redirectFd } from '@limpet/transport';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
 export interface BalancerIdentity {
@@ -33,11 +33,6 @@ function parseJson(text: string): unknown {
     return null;
   }
 }
-
-/** The listening socket, which balancers and the port holder inherit. */
-export const listenFd = 3;
-/** The listening socket for the redirect from plain HTTP, if configured. */
-export const redirectFd = 4;
 
 /**
  * Starts a process that inherits this one's listening sockets, for a supervisor that did not bind the port. The child is detached and has

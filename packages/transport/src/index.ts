@@ -6,7 +6,13 @@ export { type LinkListener, listen } from './link/listen.ts';
 export { Prover, peerNameOf, Verifier } from './link/proof.ts';
 export { SupervisorLink, type SupervisorMessage, welcomeMs } from './link/supervisor-link.ts';
 export { clockZeroNow, clusterClock, machineMs } from './process/cluster-clock.ts';
-export { closeHighDescriptor, planDescriptors } from './process/descriptor-table.ts';
+export {
+  closeHighDescriptor,
+  findDuplicateFds,
+  listenFd,
+  planDescriptors,
+  redirectFd,
+} from './process/descriptor-table.ts';
 export { spareUnsentResponses } from './process/idle-connections.ts';
 export { afterInput, InputTimeout } from './process/input-timeout.ts';
 export { every, Pace, processPace, quietTurnMs } from './process/pace.ts';

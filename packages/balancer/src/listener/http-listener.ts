@@ -19,7 +19,11 @@ import { ConnectionCounter, closeUnidentified, limitConnections } from './limit-
 import { acceptProxyProtocol } from './proxy-protocol.ts';
 import { planTimeouts, type Shortage, SlowClients } from './slow-clients.ts';
 
-type ListenTarget = ListenOptions & { readonly fd?: number };
+export interface ListenTarget extends ListenOptions {
+  readonly fd?: number;
+  /** Further descriptors of the same socket. */
+  readonly duplicates?: readonly number[];
+}
 
 /**
  * Clients wait in the backlog while no balancer accepts, as during a restart of a service. Each `listen` sets its length anew, and Node's
@@ -40,6 +44,8 @@ export class HttpListener {
   /** Shared by both ports, because the limits apply to the process. */
   readonly #connections = new ConnectionCounter();
   #timer: InputTimeout | null = null;
+  /** They accept connections for the public port. */
+  #duplicates: Server[] = [];
 
   /** `proxyWaiting` limits the connections whose PROXY header is pending, on both ports. */
   constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Semaphore, onError: (error: Error) => void) {
@@ -91,6 +97,11 @@ export class HttpListener {
     if (this.#server instanceof TlsServer) this.#tls?.watchFiles(this.#server);
     const server = this.#redirect;
     this.#server.listen(options, backlog, server === null ? done : () => server.listen(redirect, backlog, done));
+    this.#duplicates = options.duplicates?.map((fd) => acceptAlsoOn(fd, this.#server)) ?? [];
+  }
+
+  #closeDuplicates(): void {
+    for (const duplicate of this.#duplicates.splice(0)) duplicate.close();
   }
 
   /** Changed sizes apply to new connections, changed timeouts to all. */
@@ -114,6 +125,7 @@ export class HttpListener {
     void Promise.all(this.#servers.map((server) => new Promise((closed) => server.once('close', closed)))).then(
       onEmpty,
     );
+    this.#closeDuplicates();
     closePorts(this.#servers, () => {
       this.#fast.refuseNew();
       this.#http2?.drain();
@@ -150,6 +162,7 @@ export class HttpListener {
   close(): void {
     this.#timer?.clear();
     this.#tls?.end();
+    this.#closeDuplicates();
     for (const server of this.#servers) {
       server.close();
       server.closeAllConnections();
@@ -190,6 +203,19 @@ export class HttpListener {
       checkEveryMs(firstByteMs, bodyGraceMs, writeStallMs || stallMs),
     ).unref();
   }
+}
+
+/** Node calls `onconnection` for each connection that it has accepted. The handle is null if the server could not listen. */
+type ServerWithHandle = Server & { readonly _handle?: { onconnection(...args: unknown[]): void } | null };
+
+/**
+ * Node accepts one connection from each descriptor in a turn of its event loop, and the turns of a busy balancer are long. So new clients
+ * would wait while connected ones are served. The connections go to the server's own handle, which applies its options and counts them.
+ */
+function acceptAlsoOn(fd: number, server: ServerWithHandle): Server {
+  const duplicate: ServerWithHandle = new Server().listen({ fd }, backlog);
+  if (duplicate._handle) duplicate._handle.onconnection = (...args) => server._handle?.onconnection(...args);
+  return duplicate.on('error', (error) => server.emit('error', error));
 }
 
 /** After the TLS handshake, passes each connection to the negotiated HTTP version, unless its client has reset it. */

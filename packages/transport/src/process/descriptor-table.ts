@@ -1,4 +1,4 @@
-import { closeSync } from 'node:fs';
+import { closeSync, fstatSync } from 'node:fs';
 import { attempt } from '@limpet/core';
 import { readOpenFilesMax } from './resources.ts';
 
@@ -19,11 +19,27 @@ function findHighDescriptor(): number | null {
   return Number.isFinite(half) && half >= highDescriptorMin ? Math.min(half, highDescriptorMax) : null;
 }
 
-/** The `stdio` of a process of the cluster. It inherits `fds` as descriptors 3 and up, and calls `closeHighDescriptor` when it starts. */
-export function planDescriptors(logFd: number, fds: readonly number[]): ('ignore' | number)[] {
-  const used = ['ignore' as const, logFd, logFd, ...fds];
+/** The listening socket, which balancers and the port holder inherit. */
+export const listenFd = 3;
+/** The listening socket for the redirect from plain HTTP, if configured. */
+export const redirectFd = 4;
+/** Duplicates of `listenFd`. A balancer accepts on each of them, and Node has no `dup` with which it could make them itself. */
+const duplicateFds = [5, 6, 7];
+
+type Descriptor = 'ignore' | number;
+
+/** The `stdio` of a process of the cluster, with the listening sockets if it gets any. It calls `closeHighDescriptor` when it starts. */
+export function planDescriptors(logFd: number, [port, redirect]: readonly number[]): Descriptor[] {
+  const used: Descriptor[] = ['ignore', logFd, logFd];
+  if (port !== undefined) used.push(port, redirect ?? 'ignore', ...duplicateFds.map(() => port));
   const high = findHighDescriptor();
   return high === null ? used : [...used, ...Array<'ignore'>(high - used.length).fill('ignore'), logFd];
+}
+
+/** The duplicates of `listenFd`. A process that an earlier release has started has none, and Node's own files have those numbers. */
+export function findDuplicateFds(): readonly number[] {
+  const isPort = (fd: number): boolean => fstatSync(fd).isSocket() && fstatSync(fd).ino === fstatSync(listenFd).ino;
+  return attempt(() => duplicateFds.every(isPort), false) ? duplicateFds : [];
 }
 
 /** The table keeps its size. A process that an earlier release has started has no such descriptor. */
