@@ -27,7 +27,7 @@ interface NodeBindings {
 export function limpetSession(options?: SessionOptions): MiddlewareHandler {
   const enter = session(options);
   return async (c, next) => {
-    const { incoming, outgoing } = c.env as NodeBindings;
+    const { incoming, outgoing } = (c.env ?? {}) as NodeBindings;
     if (incoming === undefined || outgoing === undefined) throw new LimpetError('LIMPET_HONO_SERVER');
     // `regenerate` and `destroy` put another session on the request, and the variable follows.
     let shown = incoming.session;

@@ -65,7 +65,7 @@ const frameworkTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'limpetSession() finds no request of node:http: run the Hono app with serve() of @hono/node-server, and pass its c.env on',
+    text: 'limpetSession() finds no request of node:http: run the Hono app with serve() of @hono/node-server 1.7 or later, and pass its c.env on',
   },
   LIMPET_OTHER_COOKIE: {
     fault: 'app',
