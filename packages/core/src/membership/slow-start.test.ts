@@ -19,7 +19,7 @@ import {
   undrain,
 } from './harness.test-suite.ts';
 import { Membership } from './membership.ts';
-import { stepMsMax } from './slow-start.ts';
+import { returnStepMsMax, stepMsMax } from './slow-start.ts';
 
 const viewOf = ({ view }: Membership): View => view as View;
 const shareOf = (membership: Membership, node = n3): number => viewOf(membership).slowStart?.nodes[node] ?? 1;
@@ -103,9 +103,20 @@ describe('a worker that joins', () => {
   test('keeps its share while it is busy, until the time of the step is over', () => {
     const membership = returned();
     expect(report(membership, n3, 0.8)).toEqual([]);
-    expect(membership.step({ kind: 'tick' }, stepMsMax - 1)).toEqual([]);
-    membership.step({ kind: 'tick' }, stepMsMax);
+    expect(membership.step({ kind: 'tick' }, returnStepMsMax - 1)).toEqual([]);
+    membership.step({ kind: 'tick' }, returnStepMsMax);
     expect(shareOf(membership)).toBe(1 / 8);
+  });
+
+  test('has all its users back after 18 s, even if it never keeps up', () => {
+    const membership = revived();
+    let nowMs = 0;
+    while (shareOf(membership) < 1 && nowMs < 60_000) {
+      nowMs += 100;
+      makeBusy(membership, nowMs);
+      membership.step({ kind: 'tick' }, nowMs);
+    }
+    expect(nowMs).toBe(18_000);
   });
 
   test('gets more while the others are busier still', () => {

@@ -17,10 +17,12 @@ export const returnShare = 1 / 256;
 export const loadReportMs = 200;
 /** The next step follows after this time whatever the load. */
 export const stepMsMax = 3_000;
+/** The same for a returning node. It takes ten steps, and deploys and drains wait for the last. */
+export const returnStepMsMax = 1_800;
 /** The factors by which a step raises the share. The larger one holds below `slowStartShare`. */
 const [factor, firstFactor] = [2, 4];
-/** A step gives a returning node this share at most. It is in no hurry, and half of its users at once would overrun its cold code. */
-const returnStepMax = 1 / 8;
+/** A step gives a returning node this share at most. Half of its users at once would overrun its cold code. */
+const returnStepShareMax = 1 / 8;
 /** A new process keeps up while its event loop is busy for less than this share of the time: twice the load still leaves it room. */
 const keepsUpBelow = 0.3;
 /** Below this many requests a second for each member, a request finds even cold code idle, and steps would only delay the join. */
@@ -105,13 +107,14 @@ export class SlowStart {
     if (shares === undefined) return null;
     const targets = shares.shift < 1 ? membersOf(view, view.homing?.shift?.to).map(({ id }) => id) : [];
     const cold = view.ring.filter((node) => node in shares.nodes || targets.includes(node));
-    const stepMs = nowMs - this.#viewAtMs;
-    if (stepMs < stepMsMax && !cold.every((node) => this.#reported.has(node))) return null;
+    const isReturn = cold.some((node) => this.#returning.has(node));
+    const isOverdue = nowMs - this.#viewAtMs >= (isReturn ? returnStepMsMax : stepMsMax);
+    if (!isOverdue && !cold.every((node) => this.#reported.has(node))) return null;
     if (!this.isBusy(view, nowMs)) return withShares(view, noSlowStart);
-    if (stepMs < stepMsMax && !this.#keepUp(cold, view)) return null;
+    if (!isOverdue && !this.#keepUp(cold, view)) return null;
     const raise = (share = 1): number => Math.max(share * factor, Math.min(share * firstFactor, slowStartShare));
     const next = (node: string, share = 1): number =>
-      Math.min(raise(share), this.#returning.has(node) ? share + returnStepMax : 1);
+      Math.min(raise(share), this.#returning.has(node) ? share + returnStepShareMax : 1);
     const nodes = Object.fromEntries(Object.entries(shares.nodes).map(([node, share]) => [node, next(node, share)]));
     return withShares(view, { nodes, shift: Math.min(1, raise(shares.shift)) });
   }
