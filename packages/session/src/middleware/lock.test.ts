@@ -10,6 +10,7 @@ import { lingerMs } from './response.ts';
 
 let server: Server | null = null;
 afterEach(() => {
+  vi.unstubAllGlobals();
   server?.close();
   server?.closeAllConnections();
 });
@@ -58,7 +59,7 @@ async function start(): Promise<(path: string, init?: RequestInit) => Promise<st
     ((error, _req, res, _next) =>
       void res.status(error.status ?? 500).end(String(error.code ?? error.message))) as express.ErrorRequestHandler,
   );
-  server = createServer(app).listen(0, '127.0.0.1');
+  server = createServer(app).listen(0, '127.0.0.1', 2 * waitersMax);
   await once(server, 'listening');
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const [line = ''] = (await fetch(`${base}/begin`)).headers.getSetCookie();
@@ -171,6 +172,11 @@ test('refuses a request that has waited too long with 503, and never runs its ha
 
 test('refuses more waiters than the limit with 503, and serves the others', async () => {
   const get = await start();
+  // On a slow machine, the last of so many waiters would reach the lock's time limit.
+  const setTimer = setTimeout;
+  vi.stubGlobal('setTimeout', (act: () => void, ms?: number, ...args: []) =>
+    setTimer(act, ms === waitMsDefault ? 2 * timeouts.timeout : ms, ...args),
+  );
   const responses = [get('/add')];
   await entered(1);
   const refused = vi.fn();
