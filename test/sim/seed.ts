@@ -5,6 +5,7 @@ import { fillLog } from './cluster/resting-sessions.ts';
 import { drawSettings, never, restMs } from './cluster/settings.ts';
 import { World } from './cluster/world.ts';
 import { FaultInjector } from './faults/faults.ts';
+import { withTimeForOpening } from './faults/openings.ts';
 import { enterWorld } from './machine/host.ts';
 import { Rng } from './machine/rng.ts';
 import { playOperations } from './operations/seed.ts';
@@ -46,7 +47,7 @@ export async function playSeed(
 }
 
 async function playSessions(seed: number, ticks: number, keepsLog: boolean): Promise<SeedResult> {
-  const settings = drawSettings(seed, ticks, new Rng(seed, 0));
+  const settings = withTimeForOpening(drawSettings(seed, ticks, new Rng(seed, 0)));
   const world = new World(settings, keepsLog);
   world.log.line('seed', JSON.stringify(settings));
   try {

@@ -77,3 +77,7 @@ export function openingOf({ seed, room }: SimSettings): Opening | undefined {
   if (room !== null && seed % 160 === 99) return deleteLargeLog;
   return seed % 10 === 7 ? openings[Math.floor(seed / 10) % openings.length] : undefined;
 }
+
+/** `deleteLargeLog` waits until the killed nodes have all their users back, which takes about the usual time of all faults. */
+export const withTimeForOpening = (settings: SimSettings): SimSettings =>
+  openingOf(settings) === deleteLargeLog ? { ...settings, ticks: 3 * settings.ticks } : settings;
