@@ -78,6 +78,6 @@ export function openingOf({ seed, room }: SimSettings): Opening | undefined {
   return seed % 10 === 7 ? openings[Math.floor(seed / 10) % openings.length] : undefined;
 }
 
-/** `deleteLargeLog` waits until the killed nodes have all their users back, which takes about the usual time of all faults. */
+/** `deleteLargeLog` waits until the killed nodes have all their users back, so its seeds need more time for faults. */
 export const withTimeForOpening = (settings: SimSettings): SimSettings =>
   openingOf(settings) === deleteLargeLog ? { ...settings, ticks: 3 * settings.ticks } : settings;
