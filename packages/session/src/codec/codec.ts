@@ -14,6 +14,7 @@ import {
   type WarningCode,
 } from '@limpet/core';
 import type { SessionHandle } from '../engine/engine.ts';
+import { datePrototype, intoOwnRealm, isFakeDate } from './realm.ts';
 
 const plain = new PlainSerializer({ isProxy: types.isProxy, bufferPrototype: Buffer.prototype });
 
@@ -142,7 +143,7 @@ export interface CopyProblem {
 /** Copied whole: they hold no other values. Any other class would come back as a plain object, so it is refused. */
 const leafPrototypes: ReadonlySet<object> = new Set<object>(
   [
-    Date,
+    { prototype: datePrototype },
     RegExp,
     Number,
     String,
@@ -185,7 +186,7 @@ function shapeFromAnotherRealm(value: object, prototype: object): ValueKind {
   // Only the built-in Object.prototype of some realm has no parent and this own method.
   if (parent === null) return Object.hasOwn(prototype, 'isPrototypeOf') ? 'object' : 'foreign';
   const builtIn = Object.hasOwn(prototype, 'constructor') && isNative(prototype.constructor);
-  if (!builtIn) return 'foreign';
+  if (!builtIn) return isFakeDate(value, prototype) ? 'leaf' : 'foreign';
   if (Array.isArray(value)) return 'array';
   if (types.isMap(value)) return 'map';
   if (types.isSet(value)) return 'set';
@@ -410,7 +411,7 @@ export function decode(bytes: Encoded): unknown {
   if (primitive !== notPrimitive) return primitive;
   const reader = new AttributeDeserializer(bytes);
   reader.readHeader();
-  return reader.readValue();
+  return intoOwnRealm(reader.readValue());
 }
 
 export function isSameEncoding(a: Encoded, b: Encoded): boolean {

@@ -1,5 +1,7 @@
+import { types } from 'node:util';
 import { type Encoded, idleTimeoutAttribute } from '@limpet/core';
 import { decode, isSameEncoding } from '../codec/codec.ts';
+import { intoOwnRealm } from '../codec/realm.ts';
 import type { Engine } from '../engine/engine.ts';
 import { isReservedName } from '../request/facade.ts';
 import { schemaAttribute } from '../request/hidden-attributes.ts';
@@ -85,7 +87,7 @@ function showCookie(cookie: CookieData, format: ValueFormat): CookieData {
   for (const name in shown) {
     const value = shown[name];
     if (typeof value === 'object' && value !== null)
-      shown[name] = value instanceof Date ? format.showDate(value) : structuredClone(value);
+      shown[name] = types.isDate(value) ? format.showDate(value) : intoOwnRealm(structuredClone(value));
   }
   return shown;
 }
@@ -97,7 +99,7 @@ export function storeCells(session: unknown, format: ValueFormat, known: Cells |
     const cell = format.store(name, value, known?.get(attribute));
     if (cell !== undefined) cells.set(attribute, cell);
   };
-  if (!isCookie(session) || session instanceof Date) add(valueAttribute, 'session', session);
+  if (!isCookie(session) || types.isDate(session)) add(valueAttribute, 'session', session);
   else {
     for (const name of Object.keys(session)) {
       const value = session[name];
