@@ -112,7 +112,8 @@ describe('the trial of a deploy on one node', () => {
       'app.js': `require('pino')${logger} const { word } = require('./routes'); ${serve}`,
       'routes.js': "exports.word = 'old';",
     });
-    await site.expectRefusal({ 'routes.js': "require('absent');" }, /Error: routes\.js: Cannot find module 'absent'/);
+    const withView = "require('absent'); exports.join = (_, res) => res.render('auth/register');";
+    await site.expectRefusal({ 'routes.js': withView }, /Error: routes\.js: Cannot find module 'absent'/);
     const routes = `// require('./draft');
       if (process.env.IS_DEVELOPMENT) require('./draft');
       try { require('absent'); } catch {}

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { listCertainLoads } from './certain-loads.ts';
+import { listCertainLoads, mayChangeResolver } from './certain-loads.ts';
 
 describe('the modules that a file certainly loads', () => {
   test.each([
@@ -34,5 +34,31 @@ describe('the modules that a file certainly loads', () => {
     const code = `import 'a'; export * from 'b'; const { c } = await import('c');
       await import('d').catch(() => {}); if (isDev) await import('e');`;
     expect(listCertainLoads(code, 'module')).toEqual(['a', 'b', 'c']);
+  });
+});
+
+describe('the way in which Node finds packages', () => {
+  test.each([
+    "require('ts-node/register')",
+    "if (isDevelopment) require(\n  '@babel/register'\n);",
+    "import 'esbuild-register';",
+    "await import('@swc-node/register')",
+    'import{register}from"tsx/esm/api"',
+    'var Module = __require("module");',
+    "process.getBuiltinModule('node:module')",
+    "import Module = require('module');",
+    'process.env.NODE_PATH = __dirname;',
+  ])('may be changed by %j', (code) => {
+    expect(mayChangeResolver(code)).toBe(true);
+  });
+
+  test.each([
+    "res.render('auth/register')",
+    "socket.on('user-register', join)",
+    "new Worker(file, { type: 'module' })",
+    "db.from('module')",
+    "app.use(require('./auth/register'))",
+  ])('is not changed by %j', (code) => {
+    expect(mayChangeResolver(code)).toBe(false);
   });
 });

@@ -65,3 +65,12 @@ const unconditionalTypes: ReadonlySet<AnyNode['type']> = new Set([
 
 const runsAllChildren = (node: AnyNode): boolean =>
   node.type === 'AssignmentExpression' ? node.operator === '=' : unconditionalTypes.has(node.type);
+
+const aliasPattern = /module-alias|app-module-path|tsconfig-paths|NODE_PATH|module\.paths/;
+/** Matches a specifier only where it is loaded: elsewhere, `'auth/register'` is the name of a view or a route. */
+const specifierPattern = /(?:(?:require|import|getBuiltinModule)\s*\(|\b(?:import|from))\s*['"]([^'"\n]+)['"]/g;
+const loaderPattern = /^(?:(?:node:)?module|[@\w][\w./-]*[/-](?:register|esm\/api))$/;
+
+/** Whether the code may teach Node further names, so that a package that seems to be missing is not. The code may be TypeScript. */
+export const mayChangeResolver = (code: string): boolean =>
+  aliasPattern.test(code) || [...code.matchAll(specifierPattern)].some(([, name = '']) => loaderPattern.test(name));

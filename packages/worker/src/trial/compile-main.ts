@@ -5,6 +5,7 @@ import { extname, relative } from 'node:path';
 import { inspect } from 'node:util';
 import { attempt, type CodeChanges } from '@limpet/core';
 import { describeRequireHooks, describeResolver, isOwnFile } from '../process/app-modules.ts';
+import { mayChangeResolver } from './certain-loads.ts';
 import { type CompileFault, compileFile, readSource } from './compile.ts';
 import { endTrial, killTrial } from './end-trial.ts';
 
@@ -43,10 +44,6 @@ function reportFault({ file, error }: CompileFault): never {
   killTrial();
 }
 
-/** Code that may teach Node further names. The worker knows nothing of it if it is new in this version, or if it is for ES modules. */
-const resolverHookPattern =
-  /module-alias|app-module-path|tsconfig-paths|NODE_PATH|module\.paths|['"](?:node:)?module['"]|['"][@\w][\w./-]*[/-](?:register|esm\/api)['"]/;
-
 const compiledFiles = new Set<string>();
 const missingPackages: CompileFault[] = [];
 
@@ -63,9 +60,10 @@ async function compileFrom(file: string, isFromEntry: boolean): Promise<void> {
   for (const next of loaded.filter(isOwnFile)) await compileFrom(next, isFromEntry);
 }
 
+/** The worker knows nothing of a hook that is new in this version, or that is for ES modules. So the code is searched too. */
 const resolvesAsTheApp = (): boolean =>
   changes?.resolver === describeResolver() &&
-  ![...compiledFiles].some((file) => !file.endsWith('.json') && resolverHookPattern.test(readSource(file)));
+  ![...compiledFiles].some((file) => !file.endsWith('.json') && mayChangeResolver(readSource(file)));
 
 for (const file of entryFiles) await compileFrom(file, true);
 for (const file of changes?.files ?? []) await compileFrom(file, false);

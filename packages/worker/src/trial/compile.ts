@@ -38,11 +38,21 @@ export const readSource = (file: string): string => attempt(() => readFileSync(f
 
 /** A file is sound if it compiles as CommonJS or as an ES module. Node decides which it is only when it loads the file. */
 export async function compileFile(file: string): Promise<Compiled> {
-  const asCommonJs = /\.m[jt]s$/.test(file) ? null : compileCommonJs(file);
-  if (asCommonJs !== null && ('loads' in asCommonJs || isFinal(asCommonJs.fault))) return asCommonJs;
-  const { isModule, fault } = await linkModule(file);
+  const asCommonJs = compileCommonJs(file);
+  if (asCommonJs === 'es-module') return compileModule(file);
+  const mayBeModule = 'fault' in asCommonJs && !isFinal(asCommonJs.fault);
+  return mayBeModule ? retryAsModule(file, asCommonJs) : asCommonJs;
+}
+
+/** For a file that has failed as CommonJS. That failure stands if Node does not take the file for an ES module. */
+async function retryAsModule(file: string, asCommonJs: Compiled): Promise<Compiled> {
+  const asModule = await compileModule(file);
+  return 'fault' in asModule || modules.has(pathToFileURL(file).href) ? asModule : asCommonJs;
+}
+
+async function compileModule(file: string): Promise<Compiled> {
+  const fault = await linkModule(file);
   if (fault !== null && isFaultOfText(fault.error)) return { fault };
-  if (asCommonJs !== null && !isModule) return asCommonJs;
   const loads = listCertainLoads(readSource(file), 'module');
   const { code, message } = Object(fault?.error);
   // Node has the same code for a missing file, which the app may write at its start.
@@ -67,15 +77,16 @@ function findMissingPackage(file: string, specifiers: readonly string[]): unknow
 /** JSON is no ES module, and Node's own TypeScript would overlook an error of types that ts-node has found. */
 const isFinal = ({ file, error }: CompileFault): boolean => file.endsWith('.json') || Object(error).name === 'TSError';
 
-/** Null for an ES module. Every hook for `require` hands its result to `_compile`, which would run it. */
-function compileCommonJs(file: string): Compiled | null {
+/** Every hook for `require` hands its result to `_compile`, which would run it. */
+function compileCommonJs(file: string): Compiled | 'es-module' {
+  if (/\.m[jt]s$/.test(file)) return 'es-module';
   const { _compile } = node.prototype;
-  let compiled: Compiled | null = { loads: [] };
+  let compiled: Compiled | 'es-module' = { loads: [] };
   node.prototype._compile = function compileOnly(...args) {
     const [given, filename, format] = args;
     // A loader may load parts of itself meanwhile.
     if (filename !== file) return Reflect.apply(_compile, this, args);
-    compiled = null;
+    compiled = 'es-module';
     if (format?.startsWith('module')) return undefined;
     const code = format?.endsWith('typescript') ? stripTypes(given) : given;
     compileFunction(code, wrapperParameters, { filename });
@@ -89,7 +100,7 @@ function compileCommonJs(file: string): Compiled | null {
     require(file);
     return compiled;
   } catch (error) {
-    return Object(error).code === 'ERR_REQUIRE_ESM' ? null : { fault: { file, error } };
+    return Object(error).code === 'ERR_REQUIRE_ESM' ? 'es-module' : { fault: { file, error } };
   } finally {
     node.prototype._compile = _compile;
     // An import of the file would find it without its exports.
@@ -121,13 +132,13 @@ function toUrl(name: string): string {
 }
 
 /** Node compiles and links all imports of a module before it runs the first. Here the first one throws, so no other runs. */
-async function linkModule(file: string): Promise<{ readonly isModule: boolean; readonly fault: CompileFault | null }> {
+async function linkModule(file: string): Promise<CompileFault | null> {
   const url = pathToFileURL(file).href;
   const imports = [dataUrl(`throw '${stopMark}';`), url].map((one) => `import ${JSON.stringify(one)};`);
   unparsed = null;
   const error: unknown = await import(dataUrl(imports.join(''))).catch((thrown) => thrown);
   const culprit = (unparsed as string | null)?.startsWith('file:') ? fileURLToPath(String(unparsed)) : file;
-  return { isModule: modules.has(url), fault: error === stopMark ? null : { file: culprit, error } };
+  return error === stopMark ? null : { file: culprit, error };
 }
 
 /** Node's other errors, such as an unknown extension, may be due to a loader that the app's own code registers. */
