@@ -8,7 +8,7 @@ import type { AdminBackend } from './cluster/admin/routes.ts';
 import { type ClusterContext, type ClusterOwner, createContext, recordAddresses } from './cluster/context.ts';
 import { killNode, onWorkerEnd } from './cluster/failover.ts';
 import { controlHandlers } from './cluster/messages.ts';
-import { perform, readFacts, restartNodes } from './cluster/operations.ts';
+import { perform, readFacts, renewNode, restartNodes } from './cluster/operations.ts';
 import { rebalance } from './cluster/placement.ts';
 import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
@@ -53,7 +53,10 @@ export interface Cluster {
    * LIMPET_NODE_DOWN, or LIMPET_STILL_ALIVE when its app handles the signal and goes on.
    */
   kill(node: string, signal?: NodeJS.Signals): Promise<DeathReport>;
-  /** Begins a rolling restart of one node, or with `null` of all. `status` shows its progress. `drainMs` replaces `--drain-time`. */
+  /**
+   * Begins a rolling restart of one node, which keeps its environment variables, or with `null` of all. `status` shows its progress.
+   * `drainMs` replaces `--drain-time`.
+   */
   restart(node: string | null, drainMs?: number | null): void;
   /** Applies a changed configuration and returns the differences. Rejects without any change if it is invalid. */
   reload(): Promise<readonly OptionDifference[]>;
@@ -113,7 +116,8 @@ export async function startCluster(
       stop: () => stopCluster(cluster),
       abort: () => abortCluster(cluster),
       kill: (node, name = 'SIGKILL') => killNode(cluster, node, name),
-      restart: (node, drainMs) => restartNodes(cluster, node, drainMs),
+      restart: (node, drainMs) =>
+        node === null ? restartNodes(cluster, null, drainMs) : renewNode(cluster, node, drainMs),
       reload: () => reloadCluster(cluster),
       reopenLogs: () => reopenLogs(cluster),
       paceOutput: (isBehind) => cluster.environment.outputs.paceBy(isBehind),

@@ -9,9 +9,13 @@ import { hangMs, waitUntil } from '../../support/wait-until.ts';
 
 const app = `const { KEY, PORT } = process.env;
   if (!KEY) throw new Error('KEY is missing');
-  require('node:http').createServer((_, res) => res.end(KEY)).listen(PORT);`;
+  const cache = [];
+  require('node:http').createServer((req, res) => {
+    if (req.url === '/grow') cache.push(Buffer.alloc(300e6, 1));
+    res.end(KEY);
+  }).listen(PORT);`;
 
-async function startSite(nodes: number) {
+async function startSite(nodes: number, flags: readonly string[] = []) {
   const folder = temporaryFolder();
   const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
   for (const release of ['one', 'two']) {
@@ -19,7 +23,12 @@ async function startSite(nodes: number) {
     write(`${release}/app.cjs`, app);
   }
   write('start.env', 'KEY=first');
-  const cluster = await startCluster({ app: 'one/app.cjs', folder, nodes, flags: ['--env-file', 'start.env'] });
+  const cluster = await startCluster({
+    app: 'one/app.cjs',
+    folder,
+    nodes,
+    flags: ['--env-file', 'start.env', ...flags],
+  });
   return {
     cluster,
     write,
@@ -36,10 +45,12 @@ async function startSite(nodes: number) {
 }
 
 describe('the old version after a deploy with a bad --env-file', () => {
-  test('comes back on one node with its own values, until a reload or a restart reads the file', async () => {
+  test('comes back on one node with its own values, until a reload or a restart reads the corrected file', async () => {
     const { cluster, write, page, failDeploy } = await startSite(1);
     write('start.env', 'KYE=second');
     await failDeploy('two/app.cjs');
+    expect(await page()).toBe('first');
+    expect(await operate(cluster, 'reload')).toContain('environment has changed; not applied');
     expect(await page()).toBe('first');
     write('start.env', 'KEY=first');
     expect(await operate(cluster, 'reload')).not.toContain('environment');
@@ -51,6 +62,17 @@ describe('the old version after a deploy with a bad --env-file', () => {
     expect(await page()).toBe('third');
   });
 
+  test('keeps its values when --max-memory restarts its node', async () => {
+    const { cluster, write, page, failDeploy } = await startSite(1, ['--max-memory', '300m']);
+    write('start.env', 'KYE=second');
+    await failDeploy();
+    const incarnation = async () => (await cluster.status()).nodes[0]?.incarnation;
+    const before = await incarnation();
+    await fetchOnce(`${cluster.url}/grow`);
+    await waitUntil(async () => (await page()) !== 'first' || (await incarnation()) !== before);
+    expect(await page()).toBe('first');
+  });
+
   test('replaces its dead workers, also if the file is that of its own deploy', async () => {
     const { cluster, write, page, failDeploy } = await startSite(2);
     write('deploy.env', 'KEY=second');
@@ -60,5 +82,32 @@ describe('the old version after a deploy with a bad --env-file', () => {
     for (const { id } of (await cluster.status()).nodes) await cluster.kill(id);
     await cluster.settled();
     expect(await page()).toBe('second');
+  });
+});
+
+describe('a reload after a refused deploy', () => {
+  test('starts no worker with the refused code, whatever else has changed, and leaves that to a restart', async () => {
+    const { cluster, write, page, failDeploy } = await startSite(1);
+    const pids = async () => (await cluster.status()).nodes.map(({ pid }) => pid);
+    const before = await pids();
+    const refused = "throw new Error('KEY is missing');";
+    write('one/app.cjs', refused);
+    write('start.env', 'KEY=second');
+    await failDeploy();
+    for (const [name, text] of [
+      ['start.env', 'KEY=second'],
+      ['start.env', 'KEY=third'],
+      ['one/app.cjs', `${refused} // edited`],
+    ] as const) {
+      write(name, text);
+      expect(await operate(cluster, 'reload')).toMatch(/environment has changed; not applied.*app\.cjs has changed/s);
+      expect([await page(), await pids()]).toEqual(['first', before]);
+    }
+    write('one/app.cjs', app);
+    await operate(cluster, 'restart');
+    expect([await page(), await operate(cluster, 'reload')]).toEqual([
+      'third',
+      expect.stringContaining('nothing has changed'),
+    ]);
   });
 });

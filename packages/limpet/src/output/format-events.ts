@@ -104,13 +104,21 @@ const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
 const leftCode =
   'a reload loads no code beside another version or after a rollback. To load it, run limpet deploy or limpet restart';
 
+const leftSetting =
+  'not applied, because new workers could get the code or the environment of another version, or of one that was rolled back. Run limpet deploy or limpet restart, and then reload again';
+
+function describeReload({ option, takes, isLeft }: ShownDifference): string {
+  if (!isLeft) return reloads[takes];
+  return option === 'code' || option === 'app' ? leftCode : leftSetting;
+}
+
 /** One line, with advice, for each option of this start that differs from the running cluster. */
 export const formatDifferences = (differences: readonly ShownDifference[]): readonly string[] =>
   differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
 
 export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
   if (differences.length === 0) return ['configuration reloaded: nothing has changed'];
-  const lines = differences.map((one) => `  ${formatChange(one)}; ${one.isLeft ? leftCode : reloads[one.takes]}`);
+  const lines = differences.map((one) => `  ${formatChange(one)}; ${describeReload(one)}`);
   return ['configuration reloaded', ...lines];
 }
 

@@ -9,7 +9,7 @@ import type { WorkerProcess } from '../processes/worker-process.ts';
 import type { OperationEffect, OperationFacts } from '../rules/operations/events.ts';
 import { retireLogs } from '../session-log/log-folder.ts';
 import { writeDesiredState } from '../settings/desired-state-file.ts';
-import { recordAppFile, writeOptions } from '../settings/recorded-options.ts';
+import { compareRecorded, recordOptions, writeOptions } from '../settings/recorded-options.ts';
 import { fileOf, resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { publishView, reportOperation } from './view-change.ts';
@@ -245,12 +245,12 @@ async function tryVersion(cluster: ClusterContext, { version, node }: EffectOf<'
   operations.step({ kind: 'trial-ended', result });
 }
 
-/** A later reload then has no change of the app's file to apply. */
+/** A later reload then has no change of the app's file to apply, and no setting that an earlier reload has left to a restart. */
 function markAppApplied(cluster: ClusterContext): void {
-  const { options, inEffect, run, warn } = cluster;
-  const app = options.app && recordAppFile(options.app);
-  if (app === null || app === inEffect.app) return;
-  cluster.inEffect = { ...inEffect, app };
+  const { options, keys, inEffect, run, warn } = cluster;
+  const applied = { ...recordOptions(options, keys), environment: inEffect.environment };
+  if (compareRecorded(inEffect, applied, 'reload').length === 0) return;
+  cluster.inEffect = applied;
   writeOptions(run.options, cluster.inEffect, warn);
 }
 
@@ -272,6 +272,11 @@ export function restartNodes(cluster: ClusterContext, node: string | null, drain
   cluster.environment.variables.thaw(versions, () =>
     cluster.operations.step({ kind: 'restart', node, drainMs, folder }),
   );
+}
+
+/** Restarts a node with the variables that its version has. After a rollback, those that were read last are the failed version's. */
+export function renewNode({ operations }: ClusterContext, node: string, drainMs: number | null = null): void {
+  operations.step({ kind: 'restart', node, drainMs, folder: undefined });
 }
 
 /** Sends SIGSTOP or SIGCONT. A paused node stays a member unless the health monitor kills it. Throws LIMPET_NODE_DOWN. */

@@ -46,14 +46,24 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   const given = await readAgain();
   // Validates the CA files before anything is changed.
   for (const pool of given.pools) trustOf(pool);
-  const code = await compareCode(cluster);
+  const { code, hasOtherCode } = await compareCode(cluster);
   const before = cluster.inEffect;
   const givenKeys = loadKeys(given.secretFile, run.keys);
   // A file without any of the running secrets would sign out every user. It may be a mistake, so it waits for a stop.
-  const takesSecrets = givenKeys.macKeys.some((key) => hasKey(keys, key));
-  const differences = compareRecorded(before, recordOptions(given, givenKeys), 'reload').map(
+  const hasRunningSecret = givenKeys.macKeys.some((key) => hasKey(keys, key));
+  const found = compareRecorded(before, recordOptions(given, givenKeys), 'reload').map(
     (difference): OptionDifference =>
-      difference.option === 'secrets' && takesSecrets ? { ...difference, takes: 'restart' } : difference,
+      difference.option === 'secrets' && hasRunningSecret ? { ...difference, takes: 'restart' } : difference,
+  );
+  // Whatever a worker is started for, it loads the code on disk and gets the variables of the file.
+  const mayStartWorkers = !hasOtherCode && !hasWithdrawnEnvironment(cluster, given, found);
+  const startsWorkers = ({ takes }: OptionDifference): boolean =>
+    takes === 'restart' || (takes === 'scale' && given.nodes > cluster.desired.main.nodes.length);
+  const differences = found.map(
+    (one): OptionDifference => (mayStartWorkers || !startsWorkers(one) ? one : { ...one, isLeft: true }),
+  );
+  const stillRunning = Object.fromEntries(
+    differences.flatMap(({ option, isLeft }) => (isLeft ? [[option, before[option]]] : [])),
   );
   const needs = (how: OptionDifference['takes']): boolean =>
     differences.some(({ takes, isLeft }) => takes === how && !isLeft);
@@ -66,11 +76,12 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
     app,
     store,
     secretFile: options.secretFile,
-    nodes: given.nodes,
+    nodes: 'nodes' in stillRunning ? options.nodes : given.nodes,
   });
+  const takesSecrets = hasRunningSecret && mayStartWorkers;
   const isNewSigner = takesSecrets && !maySign(cluster, givenKeys.macKeys[0]);
   if (takesSecrets) changeShared(keys, { macKeys: isNewSigner ? joined(keys, givenKeys) : givenKeys.macKeys });
-  cluster.inEffect = recordOptions(options, keys);
+  cluster.inEffect = { ...recordOptions(options, keys), ...stillRunning };
   writeOptions(run.options, cluster.inEffect, cluster.warn);
   cluster.upstreams.applyPools();
   welcomeBalancers(cluster);
@@ -86,8 +97,24 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   return differences;
 }
 
-/** Null if the workers of the main version run the code that is on disk, or are being replaced anyway. */
-async function compareCode(cluster: ClusterContext): Promise<OptionDifference | null> {
+/** A version has been rolled back, and no deploy or restart of all nodes has followed. */
+const isAfterRollback = ({ state: { lastRecall } }: ClusterContext): boolean =>
+  lastRecall !== null && !lastRecall.isOverruled;
+
+/** Whether the variables differ from the running ones, and have not been edited since they were read for a version that is rolled back. */
+const hasWithdrawnEnvironment = (cluster: ClusterContext, given: Config, found: readonly OptionDifference[]): boolean =>
+  isAfterRollback(cluster) &&
+  found.some(({ option }) => option === 'environment') &&
+  isDeepStrictEqual(given.app?.env, cluster.options.app?.env);
+
+interface CodeComparison {
+  /** Null if the workers of the main version run the code that is on disk, or are being replaced anyway. */
+  readonly code: OptionDifference | null;
+  /** The code on disk has changed, and may be that of another version, or what a rollback has withdrawn. */
+  readonly hasOtherCode: boolean;
+}
+
+async function compareCode(cluster: ClusterContext): Promise<CodeComparison> {
   const { control, desired, state, options } = cluster;
   const { restarts, versions } = desired.now;
   const slots = state.slots.filter(({ id }) => desired.main.nodes.includes(id) && desired.wants(id));
@@ -99,11 +126,11 @@ async function compareCode(cluster: ClusterContext): Promise<OptionDifference | 
   const file = isOtherRelease ? 'the link to the release' : replies.find((reply) => reply?.file)?.file;
   // What has kept a node from starting may be a file that no running worker has loaded.
   const hasFailed = cluster.state.abandonedRestart !== null || slots.some(failsToStart);
-  if (!file && !hasFailed) return null;
-  // The code on disk may be that of another version, or what a rollback has just withdrawn.
-  const isLeft = versions.length > 1 || (state.lastRecall !== null && !state.lastRecall.isOverruled);
+  if (!file && !hasFailed) return { code: null, hasOtherCode: false };
+  const isLeft = versions.length > 1 || isAfterRollback(cluster);
   const given = file ? `${file} has changed` : 'a node has failed to start';
-  return { option: 'code', running: 'as it was', given, takes: 'restart', ...(isLeft && { isLeft }) };
+  const code = { option: 'code', running: 'as it was', given, takes: 'restart', ...(isLeft && { isLeft }) } as const;
+  return { code, hasOtherCode: isLeft && Boolean(file) };
 }
 
 /**

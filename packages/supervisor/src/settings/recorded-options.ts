@@ -57,10 +57,8 @@ function digestOfFile(path: string): string {
   }
 }
 
-export const recordAppFile = ({ file }: AppOptions): string => `${file} (${digestOfFile(file)})`;
-
 const recordApp = (app: AppOptions): RecordedOptions => ({
-  app: recordAppFile(app),
+  app: `${app.file} (${digestOfFile(app.file)})`,
   arguments: app.args,
   nodeArgs: app.nodeArgs,
   environment: digest(JSON.stringify(Object.entries(app.env).sort())),
