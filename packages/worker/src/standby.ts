@@ -10,13 +10,26 @@ const isDownload = (run: RunningRequest): boolean =>
 
 const isExempt = (run: RunningRequest): boolean => isSocketLike(run) || isDownload(run);
 
-/** Their clients reconnect to the new version. New sockets stay open, because a rollback may bring the users back. */
-function closeSockets({ options: { webSockets, running } }: AppRequestHandler, spreadMs: number): void {
-  void webSockets.closeAll(spreadMs);
-  webSockets.acceptAgain();
-  const streams = running.open().filter(isEventStream);
-  for (const [at, run] of streams.entries())
-    setTimeout(() => run.isLingering || run.response?.destroy(), (spreadMs * (at + 1)) / streams.length).unref();
+/**
+ * Carries out `close-sockets`, so that the clients reconnect to the new version. A rollback may bring the users back: new sockets stay
+ * open, and `serve` cancels the closes that are still to come.
+ */
+function closeSocketsOnRequest(control: ControlClient, { options: { webSockets, running } }: AppRequestHandler): void {
+  let streamTimer: NodeJS.Timeout | undefined;
+  control.onMessage((message) => {
+    if (message.kind === 'close-sockets') {
+      webSockets.planCloses(message.spreadMs);
+      const streams = running.open().filter(isEventStream);
+      // A stream may end by itself, and its client would ask for all of it again. So each gets the whole time, as in a drain.
+      clearTimeout(streamTimer);
+      streamTimer = setTimeout(() => {
+        for (const run of streams) if (!run.isLingering) run.response?.destroy();
+      }, message.spreadMs).unref();
+    } else if (message.kind === 'serve') {
+      webSockets.cancelCloses();
+      clearTimeout(streamTimer);
+    }
+  });
 }
 
 /**
@@ -62,6 +75,6 @@ export function standByOnRequest(control: ControlClient, handler: AppRequestHand
   control.onMessage((message) => {
     if (message.kind === 'stand-by') void standBy(message.sequence, message.graceMs);
     else if (message.kind === 'serve') endHold();
-    else if (message.kind === 'close-sockets') closeSockets(handler, message.spreadMs);
   });
+  closeSocketsOnRequest(control, handler);
 }

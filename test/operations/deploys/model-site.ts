@@ -239,5 +239,5 @@ function operationOf(command: SiteCommand): OperationCommand {
     return { kind: 'canary', version: { ...version, nodes: 1, errorsMax: null }, share: command.share };
   if (command.kind !== 'deploy') return command;
   const times = { overMs: command.overMs, isOverDefault: false, keepMs: 0 };
-  return { kind: 'deploy', version: { ...version, nodes: null, errorsMax: 5 }, times };
+  return { kind: 'deploy', version: { ...version, nodes: null, errorsMax: 5, isErrorsDefault: true }, times };
 }

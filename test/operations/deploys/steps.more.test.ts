@@ -6,7 +6,7 @@ import { operate } from '../../support/operate.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { writeBuild } from './real-site.ts';
 
-test('takes one step until there are sessions, then finds assets in both versions, and names --over 0s at a rollback', async () => {
+test('takes one step until there are sessions, then finds assets in both versions, and names --over 0s unless all requests have failed', async () => {
   const folder = temporaryFolder();
   const site = { kinds: ['session', 'cookies-only', 'no-cookies'] } as const;
   const cluster = await startCluster({
@@ -45,5 +45,14 @@ test('takes one step until there are sessions, then finds assets in both version
     return (await cluster.status()).lastRecall !== null;
   });
   const { code, stderr } = await inSteps;
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/ (\d+) of its last \1 requests failed.* --over 0s/s)]);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/ (\d+) of its last \1 requests failed/)]);
+  expect(stderr).not.toContain('--over 0s');
+
+  const partlyFailing = deploy();
+  await waitUntil(async () => (await get('/2.js')) === '200 2');
+  await waitUntil(async () => {
+    for (const user of users) for (const path of ['/style.css', '/session']) await user.get(path);
+    return (await cluster.status()).lastRecall !== null;
+  });
+  expect((await partlyFailing).stderr).toContain('--over 0s, which turns the watch off');
 });

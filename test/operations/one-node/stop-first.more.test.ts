@@ -41,7 +41,9 @@ describe('a deploy of a single node', () => {
     site.cluster.supervisor.kill('SIGURG');
     const deploy = site.run('deploy', 'b/app.cjs', '--name', 'next');
     await site.untilStage('watch');
-    expect((await site.run('rollback')).stdout).toMatch(/^note: requests have waited .*\nv1 serves all users again/m);
+    const rollback = await site.run('rollback');
+    expect(rollback.stdout).toMatch(/^note: requests have waited .*\nv1 serves all users again/m);
+    expect(started.stdout + rollback.stdout + (await deploy).stdout).not.toContain('--over 0s');
     expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining('as requested') });
     expect([await end(), site.journal.slice(before.length - 1)]).toEqual([flawless, inTurns('v1', 'next', 'v1')]);
   });

@@ -134,7 +134,7 @@ export class OperationsSupervisor {
       fileOf: ({ folder = 'app' }) => `${folder}/app.js`,
       hasSessions: () => world.hasSessions,
       requestsOf: (name) => ({ requests: serving(name).length, errors: 0 }),
-      judge: { failureOf, doubtOf: failureOf },
+      judge: { failureOf, doubtOf: failureOf, needsTime: () => false },
     };
   }
 

@@ -202,7 +202,10 @@ export type FromSupervisor =
   | { readonly kind: 'flush' }
   /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames, and hold back signals. */
   | { readonly kind: 'close-websockets' }
-  /** To a worker whose users have moved to another version: close its WebSockets and event streams over `spreadMs`, and go on serving. */
+  /**
+   * To a worker whose users have moved to another version: close its WebSockets over `spreadMs` and its event streams after that time, and
+   * go on serving. `serve` cancels it.
+   */
   | { readonly kind: 'close-sockets'; readonly spreadMs: number }
   /**
    * To a worker that another is about to replace: let the running requests end within `graceMs`, hold new ones back, and close sockets and

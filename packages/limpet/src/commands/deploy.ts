@@ -12,6 +12,9 @@ type RolloutStage = NonNullable<NonNullable<Status['rollout']>['stage']>;
 /** Percentage of failed requests above which a deploy is rolled back. */
 const errorsMaxDefault = 5;
 
+const waitRemedy =
+  "If all the app's data is in a database, limpet deploy --over 0s spares them that. It turns the watch for errors off, and an app that keeps data in files may lose changes with it";
+
 export const deploy = clientCommand({
   name: 'deploy',
   usage: 'deploy [<file>] [--keep-old <time>] [--over <time>] [options]',
@@ -52,6 +55,7 @@ export const deploy = clientCommand({
       ...fresh,
       nodes,
       overMs,
+      isErrorsDefault: !call.flags.has('--errors'),
       isOverDefault: !call.flags.has('--over'),
       keepMs,
       skipsTrial,
@@ -77,7 +81,12 @@ export const deploy = clientCommand({
           ? `${made.name} serves all users, and is watched for errors`
           : `stopping the nodes of ${rollout.from}`;
       },
-      notes: (status) => (made.note === undefined ? [...describeTrial(status), ...describeWait(status)] : [made.note]),
+      notes: (status) => {
+        if (made.note !== undefined) return [made.note];
+        // Without the watch, a version that has been rolled back would have stayed.
+        const remedy = status.lastRecall?.version === made.name ? '' : `. ${waitRemedy}`;
+        return [...describeTrial(status), ...describeWait(status).map((wait) => wait + remedy)];
+      },
       done({ versions: [main, old] }) {
         const names = `the nodes have new names: ${main?.nodes.join(', ')}`;
         if (old?.keptUntilMs == null || old.nodes.length === 0) return `${made.name} serves all users; ${names}`;
@@ -100,9 +109,7 @@ const describeTrial = ({ deployTrial }: Status): readonly string[] => (deployTri
 
 function describeWait({ deployWaitMs }: Status): readonly string[] {
   if (deployWaitMs === undefined) return [];
-  return [
-    `requests have waited up to ${ms(deployWaitMs)}, while one process ended and the next one started. If all the app's data is in a database, limpet deploy --over 0s spares them that; an app that keeps data in files may lose changes with it`,
-  ];
+  return [`requests have waited up to ${ms(deployWaitMs)}, while one process ended and the next one started`];
 }
 
 export const rollback = clientCommand({

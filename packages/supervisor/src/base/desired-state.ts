@@ -15,6 +15,8 @@ export interface AppVersion {
   readonly share: number;
   /** Percent of its requests that may fail before it is rolled back; null: no limit. */
   readonly errorsMax: number | null;
+  /** The operator has not chosen `errorsMax`, so failures that the replaced version has too do not count. */
+  readonly isErrorsDefault?: true;
   /** The release folder that its nodes run, wherever the link points now. Absent if its program was not named through a link. */
   readonly folder?: string;
   /** Present once a deploy has replaced the version but keeps it for open pages. Without nodes, it is ending. */

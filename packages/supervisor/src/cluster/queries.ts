@@ -42,6 +42,7 @@ interface VersionBody {
   readonly program: Partial<Omit<AppProgram, 'cwd'>> & { readonly cwd?: string | null };
   readonly nodes?: number | null;
   readonly errorsMax?: number | null;
+  readonly isErrorsDefault?: boolean;
 }
 
 interface DeployBody {
@@ -249,7 +250,7 @@ function readSignal(value: unknown): NodeJS.Signals {
 
 function readNewVersion(
   { options: { app }, desired }: ClusterContext,
-  { version, program: given, nodes, errorsMax }: VersionBody,
+  { version, program: given, nodes, errorsMax, isErrorsDefault }: VersionBody,
 ): NewVersion {
   const isRepeated = app !== null && given?.file === undefined;
   const program = readProgram(isRepeated ? { ...given, file: '' } : given);
@@ -259,6 +260,7 @@ function readNewVersion(
     program: isRepeated ? repeatProgram(app, desired.main, program) : program,
     nodes: nodes == null ? null : Number(nodes),
     errorsMax: errorsMax == null ? null : readNumber('errorsMax', errorsMax),
+    ...(isErrorsDefault === true && { isErrorsDefault }),
   };
 }
 

@@ -164,3 +164,112 @@ test('does not hold an outage against a deploy if the old version, after a long 
   expect(failureAfter('v2', 10, 5)).toContain('5 of its last 10');
   expect(failureAfter('v1', 10_020, 10)).toBeNull();
 });
+
+/** A deploy from v1 to v2, whose worker is ready at `readyAt`. Each second, `report` adds the responses of one version. */
+function deployAt(readyAt: number, wasUnavailable = false) {
+  const totals = new Map<string, typeof noTraffic>();
+  const judge = new ResponseJudge(
+    { responsesOf: () => noTraffic, requestsOf: (name) => totals.get(name) ?? noTraffic },
+    { readyPath: null, readyTimeoutMs: 60_000, watch: false },
+    () => {},
+  );
+  const next = { slot: { id: 'n3', version: { name: 'v2' } }, incarnation: 1, readyAt, wasUnavailable };
+  let nowMs = 0;
+  function report(requests: number, errors: number): void {
+    nowMs += 1_000;
+    const name = nowMs > readyAt ? 'v2' : 'v1';
+    const before = totals.get(name) ?? noTraffic;
+    totals.set(name, { ...noTraffic, requests: before.requests + requests, errors: before.errors + errors });
+    judge.sample(name === 'v2' ? [old, next] : [old], nowMs);
+  }
+  return { judge, report };
+}
+
+const byDefault = { name: 'v2', errorsMax: 5, isErrorsDefault: true } as const;
+
+describe('a deploy of a site with a route that fails anyway', () => {
+  /** How many of 100 deploys are rolled back. Requests fail at random: those of v1 only in the last minute of its ten. */
+  function countRollbacks(
+    perSecond: number,
+    oldShare: number,
+    newShare: number,
+    version: Parameters<ResponseJudge['failureOf']>[0] = byDefault,
+  ): number {
+    let seed = 1;
+    const draw = (): number => {
+      seed = (seed * 48_271) % 2_147_483_647;
+      return seed / 2_147_483_647;
+    };
+    const errorsAt = (share: number): number =>
+      Array.from({ length: perSecond }, draw).filter((one) => one < share).length;
+    const isRolledBack = (): boolean => {
+      const { judge, report } = deployAt(600_000);
+      for (let second = 0; second < 600; second += 1) report(perSecond, second < 540 ? 0 : errorsAt(oldShare));
+      return Array.from({ length: 30 }).some(() => {
+        report(perSecond, errorsAt(newShare));
+        return judge.failureOf(version, 'v1') !== null;
+      });
+    };
+    return Array.from({ length: 100 }).filter(isRolledBack).length;
+  }
+
+  test.each([
+    [3, 0.045],
+    [3, 0.3],
+    [100, 0.08],
+    [100, 0.5],
+  ])('gets through at %d requests a second if both versions fail a share of %d', (perSecond, share) => {
+    expect(countRollbacks(perSecond, share, share)).toBeLessThanOrEqual(2);
+  });
+
+  test.each([
+    [3, 0.045, 0.5],
+    [3, 0.5, 1],
+    [100, 0, 0.06],
+    [100, 0.08, 0.25],
+  ])('is rolled back at %d requests a second if the share rises from %d to %d', (perSecond, oldShare, newShare) => {
+    expect(countRollbacks(perSecond, oldShare, newShare)).toBe(100);
+  });
+
+  test('is rolled back above a limit that the operator has chosen', () => {
+    expect(countRollbacks(100, 0.08, 0.08, { name: 'v2', errorsMax: 5 })).toBe(100);
+  });
+
+  test('gets little excuse from an old version whose only request has failed', () => {
+    const { judge, report } = deployAt(1_000);
+    report(1, 1);
+    for (let second = 0; second < 5; second += 1) report(10, 5);
+    expect(judge.failureOf(byDefault, 'v1')).toContain('10 of its last 20');
+  });
+
+  test('gets no excuse from an outage of the old version that is long over', () => {
+    const { judge, report } = deployAt(120_000);
+    for (let second = 0; second < 120; second += 1) report(10, second < 50 ? 10 : 0);
+    for (let second = 0; second < 5; second += 1) report(10, 1);
+    expect(judge.failureOf(byDefault, 'v1')).toBe('2 of its last 20 requests failed, more than 5 %');
+  });
+});
+
+describe('a version whose first response is 503', () => {
+  /** It gets ten requests a second, and fails all of them at first. Returns when and how its watch of ten seconds ends. */
+  function watch(startSeconds: number, laterErrors: number, wasUnavailable = true): string {
+    const { judge, report } = deployAt(0, wasUnavailable);
+    for (let second = 1; ; second += 1) {
+      report(10, second <= startSeconds ? 10 : laterErrors);
+      if (judge.failureOf(byDefault, 'v1') !== null) return `fails after ${second} s`;
+      if (second >= 10 && !judge.needsTime(byDefault)) return `passes after ${second} s`;
+    }
+  }
+
+  test('has ten seconds to start, which no other version has', () => {
+    expect([watch(10, 0), watch(10, 0, false), watch(3, 0, false)]).toEqual([
+      'passes after 17 s',
+      'fails after 4 s',
+      'passes after 10 s',
+    ]);
+  });
+
+  test('is judged after those ten seconds', () => {
+    expect([watch(2, 10), watch(2, 3)]).toEqual(['fails after 11 s', 'fails after 12 s']);
+  });
+});

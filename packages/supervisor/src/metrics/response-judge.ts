@@ -5,12 +5,21 @@ import type { NodeTraffic, TrafficTotals } from './traffic.ts';
 export const firstReportMs = 2_200;
 /** Many apps listen before they have their database. That moment is a worker's first three seconds, and their report comes a second later. */
 export const firstMomentMs = 4_000;
+/** A worker whose first response is 503 says that it is still starting, and its version gets ten seconds. */
+const longFirstMomentMs = 11_000;
+/** After a long first moment, a version is watched as long as a watch of ten seconds lasts after a short one. */
+const longWatchMs = longFirstMomentMs + 6_000;
 /** Responses that are older say nothing about the present. */
 export const evidenceMs = 10_000;
 /** A version's share of errors is judged only with at least so many requests. */
 const requestsMin = 20;
 /** A quiet site never has that many at a time. Its deploy is judged by all its requests, once so many have failed. */
 const quietErrorsMin = 5;
+/** What is usual for a version shows in the last minute of its traffic, and in at least so many requests. */
+const usualMs = 60_000;
+const usualRequestsMin = 200;
+/** Chance seldom raises a count by more than so many standard deviations, although a deploy is judged again with each report. */
+const chanceDeviations = 4;
 /** A new worker is failing if its share of errors exceeds twice that of the older ones by this much. */
 const excessShare = 0.05;
 
@@ -36,6 +45,7 @@ interface JudgedVersion {
   readonly name: string;
   /** In percent. Null: any share of errors is allowed. */
   readonly errorsMax: number | null;
+  readonly isErrorsDefault?: true;
 }
 
 /** `unheard`: its first responses are awaited. `failing`: it responds with 5xx where older workers do not. */
@@ -54,10 +64,12 @@ interface VersionRecord {
   counted: ResponseCounts;
   /** When each of its nodes was first ready. Its first moment follows the last of them, because the users come then. */
   readonly readyAts: Map<string, number>;
+  /** The first response of one of its workers was 503. */
+  wasUnavailable: boolean;
   /** All responses but those of its first moment. */
   later: ResponseCounts;
-  /** Its last `requestsMin` responses or more, however old. */
-  latest: readonly ResponseSample[];
+  /** The responses that show what is usual for it, however old. */
+  history: readonly ResponseSample[];
   samples: readonly ResponseSample[];
 }
 
@@ -81,6 +93,7 @@ export class ResponseJudge {
   readonly #versions = new Map<string, VersionRecord>();
   /** The latest responses of all workers. */
   #samples: readonly ResponseSample[] = [];
+  #sampledAtMs = 0;
   #hasWarned = false;
   #hasAdvised = false;
 
@@ -91,12 +104,14 @@ export class ResponseJudge {
   }
 
   sample(workers: readonly JudgedWorker[], nowMs: number): void {
+    this.#sampledAtMs = nowMs;
     const expectsRequests = this.#samples.some(({ atMs }) => nowMs - atMs < firstReportMs);
     const fresh = workers.flatMap((worker) => {
       const { slot, incarnation, readyAt } = worker;
       if (readyAt === null) return [];
-      const { readyAts } = this.#recordOf(slot.version.name);
-      if (!readyAts.has(slot.id)) readyAts.set(slot.id, readyAt);
+      const version = this.#recordOf(slot.version.name);
+      if (!version.readyAts.has(slot.id)) version.readyAts.set(slot.id, readyAt);
+      version.wasUnavailable ||= worker.wasUnavailable === true;
       const counted = this.#figures.responsesOf(slot.id, incarnation);
       const record = this.#workers.get(worker) ?? { counted, failedAtMs: null, hasServed: false, expectsRequests };
       this.#workers.set(worker, record);
@@ -105,9 +120,9 @@ export class ResponseJudge {
     this.#samples = keepRecent([...this.#samples, ...fresh.map(({ sample }) => sample)], nowMs);
     for (const { worker, record, sample } of fresh) if (!record.hasServed) this.#judgeWorker(worker, record, sample);
     for (const [name, record] of this.#versions) {
-      const added = takeSample(record, this.#figures.requestsOf(name), Math.max(...record.readyAts.values()), nowMs);
-      record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(sample))]);
-      record.latest = keepLatest([...record.latest, ...added]);
+      const added = takeSample(record, this.#figures.requestsOf(name), readyAtOf(record), nowMs);
+      record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(record, sample))]);
+      if (added.length > 0) record.history = lastOf([...record.history, ...added], usualRequestsMin, nowMs - usualMs);
       record.samples = keepRecent([...record.samples, ...added], nowMs);
     }
   }
@@ -116,12 +131,17 @@ export class ResponseJudge {
     const record = this.#versions.get(version) ?? {
       counted: noResponses,
       readyAts: new Map(),
+      wasUnavailable: false,
       later: noResponses,
-      latest: [],
+      history: [],
       samples: [],
     };
     this.#versions.set(version, record);
     return record;
+  }
+
+  #historyOf(version: string): readonly ResponseSample[] {
+    return this.#versions.get(version)?.history ?? [];
   }
 
   #judgeWorker(worker: JudgedWorker, record: WorkerRecord, sample: ResponseSample): void {
@@ -165,28 +185,31 @@ export class ResponseJudge {
   }
 
   /** Why the version's share of errors is too high, or null. `replaced`: the version that its deploy replaces; null for a canary. */
-  failureOf({ name, errorsMax }: JudgedVersion, replaced: string | null): string | null {
-    if (errorsMax === null) return null;
-    return this.#judgeRecent(name, errorsMax) ?? (replaced === null ? null : this.#judgeAll(name, errorsMax, replaced));
+  failureOf({ name, errorsMax, isErrorsDefault }: JudgedVersion, replaced: string | null): string | null {
+    const record = this.#versions.get(name);
+    if (errorsMax === null || record === undefined) return null;
+    const suspect = [recentOf(record), replaced === null ? null : this.#quietOf(record, replaced)];
+    // A limit that the operator has chosen holds whatever the old version does.
+    const history = isErrorsDefault && replaced !== null ? this.#historyOf(replaced) : [];
+    // A route may have begun to fail only just now, so the end of the history also counts by itself.
+    const end = lastOf(history, usualRequestsMin, (history.at(-1)?.atMs ?? 0) - evidenceMs);
+    const usual = [sumOf(history), sumOf(end)];
+    const isTooMany = ({ requests, errors }: ResponseCounts): boolean =>
+      usual.every(
+        (earlier) => failedPercentOf({ requests, errors: errors - explainedErrors(earlier, requests) }) > errorsMax,
+      );
+    const failed = suspect.find((counts) => counts !== null && isTooMany(counts));
+    return failed ? `${failed.errors} of its last ${failed.requests} requests failed, more than ${errorsMax} %` : null;
   }
 
-  /** The version's first moment counts only if it has failed every request since. */
-  #judgeRecent(name: string, errorsMax: number): string | null {
-    const samples = this.#versions.get(name)?.samples ?? [];
-    const later = sumOf(samples.filter((sample) => !isOfFirstMoment(sample)));
-    const failsAll = later.requests > 0 && later.errors === later.requests;
-    const { requests, errors } = failsAll ? sumOf(samples) : later;
-    if (requests < requestsMin || failedPercentOf({ requests, errors }) <= errorsMax) return null;
-    return `${errors} of its last ${requests} requests failed, more than ${errorsMax} %`;
-  }
-
-  /** On a quiet site, one route that fails anyway can be a large share. So the old version's share, in all or of late, is allowed twice over. */
-  #judgeAll(name: string, errorsMax: number, replaced: string): string | null {
-    const later = this.#versions.get(name)?.later ?? noResponses;
-    const old = [this.#figures.requestsOf(replaced), sumOf(this.#versions.get(replaced)?.latest ?? [])];
-    const limit = Math.max(errorsMax, ...old.map((counts) => 2 * failedPercentOf(counts)));
-    if (later.errors < quietErrorsMin || failedPercentOf(later) <= limit) return null;
-    return `${later.errors} of its last ${later.requests} requests failed, more than ${errorsMax} %`;
+  /**
+   * The responses by which a quiet site is judged; null if too few have failed. There, one route that fails anyway can be a large share. So
+   * the old version's share, in all or of late, is allowed twice over.
+   */
+  #quietOf({ later }: VersionRecord, replaced: string): ResponseCounts | null {
+    const latest = sumOf(lastOf(this.#historyOf(replaced), requestsMin));
+    const oldPercent = Math.max(...[this.#figures.requestsOf(replaced), latest].map(failedPercentOf));
+    return later.errors >= quietErrorsMin && failedPercentOf(later) > 2 * oldPercent ? later : null;
   }
 
   /**
@@ -198,14 +221,29 @@ export class ResponseJudge {
     if (errorsMax === null || errorsMax >= 100 || errors === 0 || errors + clientErrors < requests) return null;
     const failed = errors === 1 ? 'its only request has failed' : `all its ${errors} requests have failed`;
     const doubt = clientErrors === 0 ? failed : `${failed}, apart from ${clientErrors} with status 4xx`;
-    const latest = this.#versions.get(name)?.samples.at(-1);
-    if (this.#options.readyPath !== null || (latest !== undefined && !isOfFirstMoment(latest))) return doubt;
+    const record = this.#versions.get(name);
+    const hasFailedLater = record?.samples.some((sample) => !isOfFirstMoment(record, sample));
+    if (this.#options.readyPath !== null || hasFailedLater) return doubt;
     return `${doubt}. If the app listens before it can serve, start Limpet with --ready-path <path>`;
+  }
+
+  /** Whether the version's watch has to go on. A long first moment would otherwise fill all of it, and no failure would count. */
+  needsTime({ name }: Pick<JudgedVersion, 'name'>): boolean {
+    const record = this.#versions.get(name);
+    return record?.wasUnavailable === true && this.#sampledAtMs - readyAtOf(record) < longWatchMs;
   }
 
   forget(version: string): void {
     this.#versions.delete(version);
   }
+}
+
+/** The version's recent responses; null if they are too few. Its first moment counts only if it has failed every request since. */
+function recentOf(record: VersionRecord): ResponseCounts | null {
+  const later = sumOf(record.samples.filter((sample) => !isOfFirstMoment(record, sample)));
+  const failsAll = later.requests > 0 && later.errors === later.requests;
+  const recent = failsAll ? sumOf(record.samples) : later;
+  return recent.requests < requestsMin ? null : recent;
 }
 
 /** The responses since the record's last count, if there were any. */
@@ -223,13 +261,38 @@ function takeSample(
 
 const failedPercentOf = ({ requests, errors }: ResponseCounts): number => (100 * errors) / Math.max(1, requests);
 
-const isOfFirstMoment = ({ atMs, readyAt }: ResponseSample): boolean => atMs - readyAt < firstMomentMs;
+/** The most failures among so many requests that a version's earlier responses explain. Zero if none of those has failed. */
+function explainedErrors(earlier: ResponseCounts, requests: number): number {
+  // One failure in two requests does not show that half of all fail.
+  const known = Math.max(earlier.requests, requestsMin);
+  const share = earlier.errors / known;
+  // Both the earlier count and the new one vary by chance.
+  const variance = requests * share * (1 - share) * (1 + requests / known);
+  return requests * share + chanceDeviations * Math.sqrt(variance);
+}
+
+const readyAtOf = ({ readyAts }: VersionRecord): number => Math.max(...readyAts.values());
+
+const isOfFirstMoment = ({ wasUnavailable }: VersionRecord, { atMs, readyAt }: ResponseSample): boolean =>
+  atMs - readyAt < (wasUnavailable ? longFirstMomentMs : firstMomentMs);
 
 const keepRecent = (samples: readonly ResponseSample[], nowMs: number): readonly ResponseSample[] =>
   samples.filter(({ atMs }) => nowMs - atMs < evidenceMs);
 
-const keepLatest = (samples: readonly ResponseSample[]): readonly ResponseSample[] =>
-  sumOf(samples.slice(1)).requests >= requestsMin ? keepLatest(samples.slice(1)) : samples;
+/** The last samples: enough for so many requests, and all since `sinceMs`. */
+function lastOf(
+  samples: readonly ResponseSample[],
+  requests: number,
+  sinceMs = Number.POSITIVE_INFINITY,
+): readonly ResponseSample[] {
+  let counted = 0;
+  const lastSpare = samples.findLastIndex((sample) => {
+    const isSpare = counted >= requests && sample.atMs < sinceMs;
+    counted += sample.requests;
+    return isSpare;
+  });
+  return samples.slice(lastSpare + 1);
+}
 
 const sumOf = (samples: readonly ResponseCounts[]): ResponseCounts =>
   samples.reduce(

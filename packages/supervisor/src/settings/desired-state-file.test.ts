@@ -14,7 +14,15 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const program = { file: '/app/new.js', nodeArgs: ['--enable-source-maps'] };
-const v2 = { name: 'v2', versionSlot: 7, program, nodes: [nodeIdAt(3)], share: 5, errorsMax: 1 };
+const v2 = {
+  name: 'v2',
+  versionSlot: 7,
+  program,
+  nodes: [nodeIdAt(3)],
+  share: 5,
+  errorsMax: 1,
+  isErrorsDefault: true as const,
+};
 
 test('gives a later supervisor the state that was stored', () => {
   const desired: DesiredState = {

@@ -127,6 +127,7 @@ function readVersion(value: unknown): AppVersion | null {
     nodes,
     share,
     errorsMax,
+    isErrorsDefault,
     folder,
     kept,
   } = Object(value) as {
@@ -144,6 +145,7 @@ function readVersion(value: unknown): AppVersion | null {
     nodes: ids,
     share,
     errorsMax: bound,
+    ...(isErrorsDefault === true && { isErrorsDefault }),
     ...(typeof folder === 'string' && { folder }),
     ...readKept(kept),
   };

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { WorkerRequestContext } from '@limpet/session';
 import { afterEach, expect, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
@@ -83,6 +84,22 @@ test('closes several WebSockets one after the other over the given time', async 
   expect(performance.now() - begin).toBeGreaterThanOrEqual(199);
   expect(await Promise.all(clients.map(({ closed }) => closed))).toEqual([1001, 1001, 1001]);
   expect(order).toEqual([0, 1, 2]);
+});
+
+test('cancels planned closes, but not those that a drain waits for', async () => {
+  const { url, webSockets } = await serve((socket) => socket.on('message', (data) => socket.send(data)));
+  const { socket, closed } = await open(url);
+  webSockets.planCloses(0);
+  webSockets.cancelCloses();
+  await sleep(20);
+  socket.send('still open');
+  expect(String(await Promise.race([once(socket, 'message'), closed]))).toContain('still open');
+
+  webSockets.planCloses(0);
+  const drained = webSockets.closeAll(60_000);
+  webSockets.cancelCloses();
+  await drained;
+  expect(await closed).toBe(1001);
 });
 
 test('cuts the connection of a client that does not answer the close', async () => {

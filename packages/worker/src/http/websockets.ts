@@ -44,17 +44,23 @@ export class WebSockets {
     });
   }
 
-  /** Spreads the closes over `spreadMs`, so that clients do not all reconnect at once. Resolves when all are closed. */
-  async closeAll(spreadMs: number): Promise<void> {
-    this.#isClosing = true;
+  /** Closes the WebSockets that are open now. Spreads that over `spreadMs`, so that clients do not all reconnect at once. */
+  planCloses(spreadMs: number): void {
     const nowMs = performance.now();
     // The drain after a deploy finds sockets that have their time already.
     const ends = [...this.#open].filter(({ closesAtMs }) => closesAtMs > nowMs + spreadMs);
-    for (const [i, end] of ends.entries()) {
-      const afterMs = (spreadMs * i) / ends.length;
-      end.closesAtMs = nowMs + afterMs;
-      setTimeout(() => end.goAway(), afterMs).unref();
-    }
+    for (const [i, end] of ends.entries()) end.planClose((spreadMs * i) / ends.length);
+  }
+
+  /** Takes `planCloses` back, unless `closeAll` waits for those closes. */
+  cancelCloses(): void {
+    if (!this.#isClosing) for (const end of this.#open) end.cancelClose();
+  }
+
+  /** Like `planCloses`, but also closes each new WebSocket at once. Resolves when all are closed. */
+  async closeAll(spreadMs: number): Promise<void> {
+    this.#isClosing = true;
+    this.planCloses(spreadMs);
     if (this.#open.size > 0) await new Promise<void>((resolve) => this.#waiting.add(resolve));
   }
 
@@ -68,6 +74,7 @@ class WebSocketEnd {
   closesAtMs = Number.POSITIVE_INFINITY;
   readonly #socket: Socket;
   readonly #frames = new OutgoingFrames();
+  #closeTimer: NodeJS.Timeout | undefined;
   #isLeaving = false;
   /** Limpet's close frame has been sent, and no frame may follow it. */
   #isOver = false;
@@ -77,6 +84,17 @@ class WebSocketEnd {
     this.#frames.feed(head);
     socket._write = (chunk, encoding, done) => this.#onWrite([{ chunk, encoding }], done);
     socket._writev = (chunks, done) => this.#onWrite(chunks as WriteChunk[], done);
+  }
+
+  planClose(afterMs: number): void {
+    clearTimeout(this.#closeTimer);
+    this.closesAtMs = performance.now() + afterMs;
+    this.#closeTimer = setTimeout(() => this.goAway(), afterMs).unref();
+  }
+
+  cancelClose(): void {
+    clearTimeout(this.#closeTimer);
+    this.closesAtMs = Number.POSITIVE_INFINITY;
   }
 
   goAway(): void {

@@ -18,7 +18,7 @@ import { type OperationStep, warn } from './state.ts';
 // `advanceVersions`, which takes the next step in the file of the rollout's kind.
 
 const changeoverNote =
-  'with --over 0s, the new process starts while the old one still serves. If the app reads its data from files at its start, it loses what the old process saves after that. Deploy such an app without --over';
+  'with --over 0s, the new process starts while the old one still serves, and is not watched for errors. If the app reads its data from files at its start, it loses what the old process saves after that. Deploy such an app without --over';
 
 /** Starts a version, and has all users of the main one move to it: in steps, at their next page load, or with one node in one step. */
 export function deploy(step: OperationStep, fresh: NewVersion, times: DeployTimes): StartedVersion {
@@ -97,7 +97,7 @@ function planVersion(step: OperationStep, fresh: NewVersion, share: number, isCa
     ? (lastVersionSlot % firstCanarySlot) + (isCanary ? firstCanarySlot : 0)
     : lastVersionSlot;
   const versionSlot = nextVersionSlot(versions, last, versionsMax, isPreferred);
-  const { program, errorsMax } = fresh;
+  const { program, errorsMax, isErrorsDefault } = fresh;
   return {
     name,
     versionSlot,
@@ -105,6 +105,7 @@ function planVersion(step: OperationStep, fresh: NewVersion, share: number, isCa
     nodes,
     share,
     errorsMax,
+    ...(isErrorsDefault && { isErrorsDefault }),
     ...(program.release && { folder: program.release.folder }),
   };
 }

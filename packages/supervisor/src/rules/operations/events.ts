@@ -50,11 +50,13 @@ export interface OperationFacts {
     failureOf(version: AppVersion, replaced: string | null): string | null;
     /** Says so if the version has failed every request, however few. */
     doubtOf(version: AppVersion): string | null;
+    /** Whether its watch has to go on, because its first moment was a long one. */
+    needsTime(version: AppVersion): boolean;
   };
 }
 
 /** A version to be started beside those that run. */
-export interface NewVersion extends Pick<AppVersion, 'errorsMax'> {
+export interface NewVersion extends Pick<AppVersion, 'errorsMax' | 'isErrorsDefault'> {
   /** Null: `v2`, or whichever number is next. */
   readonly name: string | null;
   readonly program: AppProgram;

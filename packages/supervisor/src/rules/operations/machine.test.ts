@@ -26,7 +26,7 @@ const facts: OperationFacts = {
   fileOf: ({ name }) => `${name}/app.js`,
   hasSessions: () => true,
   requestsOf: () => ({ requests: 0, errors: 0 }),
-  judge: { failureOf: () => null, doubtOf: () => null },
+  judge: { failureOf: () => null, doubtOf: () => null, needsTime: () => false },
 };
 const version = { name: null, program: { file: 'app.js', nodeArgs: [] }, nodes: 1, errorsMax: null };
 
@@ -203,6 +203,20 @@ describe.each([
     }
   });
 
+  test('is watched beyond its time while its first moment needs that', () => {
+    const { machine, state, watch } = deploy();
+    watch();
+    const before = state.desired.now;
+    machine.step({ kind: 'tick' }, 20_000, {
+      ...facts,
+      epochMs: 1_000,
+      judge: { ...facts.judge, needsTime: () => true },
+    });
+    expect(state.desired.now).toEqual(before);
+    machine.step({ kind: 'tick' }, 20_000, { ...facts, epochMs: 1_000 });
+    expect(state.desired.now).not.toEqual(before);
+  });
+
   test('is rolled back if its nodes crash during the watch', () => {
     const { state, step, watch, outcome } = deploy();
     watch();
@@ -215,6 +229,16 @@ describe.each([
 const inSteps = { overMs: 1_000, isOverDefault: false, keepMs: 0 };
 
 describe('the version to which a rollback goes', () => {
+  test('is told to cancel the closes of its sockets', () => {
+    const { machine, step, ready, settle } = start(2);
+    step({ kind: 'deploy', version, times: inSteps });
+    ready('n3');
+    settle();
+    machine.step({ kind: 'tick' }, 0, { ...facts, epochMs: 999 });
+    settle();
+    expect(step({ kind: 'rollback' })).toContainEqual({ kind: 'serve', nodes: ['n1', 'n2'] });
+  });
+
   test('is awaited no longer when a later deploy has replaced it', () => {
     const { step, ready, settle, status } = start(1);
     const times = { ...inSteps, overMs: 0, keepMs: 60_000 };

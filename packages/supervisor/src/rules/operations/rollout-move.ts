@@ -20,14 +20,14 @@ import type { OperationStep } from './state.ts';
 // version is watched. Its rollback is a move in the other direction.
 
 const stepsRemedy =
-  'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which rolls nothing back for failed requests';
+  'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which turns the watch off, so that failed requests roll nothing back';
 
 const readyRemedy =
   'Users change over as soon as the new nodes listen. If the app cannot serve by then, start Limpet with --ready-path <path>';
 
-/** What may have made a sound version fail requests. */
-function findRemedy({ facts, options }: OperationStep): string | undefined {
-  if (facts.hasSessions()) return stepsRemedy;
+/** What may have made a sound version fail requests. One that has served none must not be deployed without a watch. */
+function findRemedy({ facts, options }: OperationStep, version: AppVersion): string | undefined {
+  if (facts.hasSessions()) return facts.judge.doubtOf(version) === null ? stepsRemedy : undefined;
   return options.readyPath === null && !options.waitReady ? readyRemedy : undefined;
 }
 
@@ -55,6 +55,7 @@ export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
     failure: failure?.text ?? null,
     doubt: facts.judge.doubtOf(to),
     hasErrors,
+    needsTime: facts.judge.needsTime(to),
     hasSessions: facts.hasSessions(),
     watchedMs: nowMs - (state.watchedSinceMs ?? nowMs),
     isSettled: state.settled && isPublished,
@@ -77,7 +78,7 @@ export function advanceMove(step: OperationStep, rollout: MoveRollout): void {
       return;
     case 'back': {
       const why = failure ?? ownReason(next.why);
-      rollBack(step, to, why, rollout.part > 0 && hasErrors ? findRemedy(step) : undefined);
+      rollBack(step, to, why, rollout.part > 0 && hasErrors ? findRemedy(step, to) : undefined);
       return;
     }
     default:
@@ -100,7 +101,12 @@ export function rollBack(step: OperationStep, version: AppVersion, why: Reason, 
   // The target of the running rollout can be recalled at any stage.
   const { rollout } = desired.now;
   if (rollout?.to !== version.name || isOneStep(rollout)) assertNoRollout(step);
-  if (rollout !== null && version === desired.main) promote(step, version, desired.versionNamed(rollout.from));
+  if (rollout !== null && version === desired.main) {
+    const restored = desired.versionNamed(rollout.from);
+    promote(step, version, restored);
+    // Cancels `close-sockets`.
+    step.effects.push({ kind: 'serve', nodes: restored.nodes });
+  }
   changeShare(step, version, 0);
   recordRecall(step, version, why, remedy);
   beginRollout(step, { kind: 'move', from: version.name, to: desired.main.name, overMs: 0, sinceMs: null, part: 0 });

@@ -134,6 +134,7 @@ function collectFacts(step: OperationStep, { from, to, isRollback }: StopFirstRo
     startFailure: target === undefined ? ownReason('its nodes are drained') : findStartFailure(target),
     failure: findFailure(step, desired.versionNamed(to)),
     doubt: findDoubt(step, desired.versionNamed(to)),
+    needsTime: step.facts.judge.needsTime(desired.versionNamed(to)),
     isBlocked: step.facts.isEveryNodeSuspect(),
     readyForMs: step.nowMs - (target?.worker?.readyAt ?? step.nowMs),
   };

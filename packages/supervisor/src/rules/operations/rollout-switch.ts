@@ -45,6 +45,7 @@ export function advanceSwitch(step: OperationStep, rollout: SwitchRollout): void
   const hasErrors = step.facts.requestsOf(to.name).errors > 0;
   const overMs = Math.max(rollout.overMs, watchTimeOf(rollout.overMs, hasErrors));
   const next = decideSwitch({ ...rollout, overMs }, { nowMs, isReady: isInRing && isPlaced });
+  if (next === 'end' && overMs > 0 && step.facts.judge.needsTime(to)) return;
   const doubt = next === 'end' ? findDoubt(step, to) : null;
   if (doubt !== null) restoreKept(step, doubt);
   else if (next === 'end') endRollout(step);

@@ -24,6 +24,7 @@ const fine: MoveFacts = {
   failure: null,
   doubt: null,
   hasErrors: false,
+  needsTime: false,
   hasSessions: true,
   watchedMs: 0,
   isSettled: true,
@@ -85,6 +86,12 @@ describe('rollout', () => {
       'back',
       'leave',
     ]);
+  });
+
+  test('neither gives a version up nor keeps it while its first moment needs more time', () => {
+    const early = { ...fine, nowMs: 99_000, watchedMs: 10_000, needsTime: true };
+    expect(decideRollout(under(0.9), true, { ...early, doubt: 'all have failed' })).toEqual({ kind: 'wait' });
+    expect([20_000, 0].map((overMs) => decideEnd(overMs, early))).toEqual(['wait', 'leave']);
   });
 
   test('watches no longer than a short --over, unless a request has failed', () => {

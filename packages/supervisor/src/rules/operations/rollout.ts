@@ -32,6 +32,8 @@ export interface MoveFacts extends RolloutFacts {
   readonly doubt: string | null;
   /** The target version has failed a request. */
   readonly hasErrors: boolean;
+  /** The target version has a long first moment, and cannot be judged yet. */
+  readonly needsTime: boolean;
   /** Limpet keeps sessions, which can move in steps. */
   readonly hasSessions: boolean;
   /** For how long the target version has had all its users. */
@@ -60,13 +62,16 @@ export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: Mo
   if (overMs === 0 || (rollout.part === 0 && !facts.hasSessions)) return { kind: 'go', part: 1 };
   const due = 1 + Math.floor((groups * (facts.nowMs - (sinceMs ?? facts.nowMs))) / overMs);
   const part = Math.min(groups, due) / groups;
-  if (part === 1 && facts.doubt !== null) return { kind: 'back', why: facts.doubt };
+  if (part === 1 && facts.doubt !== null)
+    return facts.needsTime ? { kind: 'wait' } : { kind: 'back', why: facts.doubt };
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
 }
 
 /** A version may fail only for the users who came last, so the old nodes stay until it has been watched with all of them. */
-function decideEnd({ overMs, sinceMs }: MoveRollout, { nowMs, watchedMs, hasErrors, doubt }: MoveFacts): RolloutStep {
+function decideEnd({ overMs, sinceMs }: MoveRollout, facts: MoveFacts): RolloutStep {
+  const { nowMs, watchedMs, hasErrors, needsTime, doubt } = facts;
   if (overMs === 0) return { kind: 'leave' };
+  if (needsTime) return { kind: 'wait' };
   if (nowMs < (sinceMs ?? 0) + overMs || watchedMs < watchTimeOf(overMs, hasErrors)) return { kind: 'wait' };
   return doubt === null ? { kind: 'leave' } : { kind: 'back', why: doubt };
 }

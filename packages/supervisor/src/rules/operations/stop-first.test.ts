@@ -23,6 +23,7 @@ const calm: StopFirstFacts = {
   startFailure: null,
   failure: null,
   doubt: null,
+  needsTime: false,
   isBlocked: false,
   readyForMs: 99_000,
 };
@@ -70,6 +71,7 @@ describe('a stop-first rollout', () => {
       'watch v2: end',
     ]);
     expect(told(at('watch'), tick({ ...serving, readyForMs: 9_999 }), 20_000)).toBe('watch v2:');
+    expect(told(at('watch'), tick({ ...serving, needsTime: true, doubt: why }), 20_000)).toBe('watch v2:');
   });
 
   test('turns round, and stops the target first, if that does not start, is unhealthy or has failed every request', () => {

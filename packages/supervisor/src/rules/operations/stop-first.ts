@@ -26,6 +26,8 @@ export interface StopFirstFacts {
   readonly failure: Reason | null;
   /** Why the target must not be kept when its time of watching is over, or null. */
   readonly doubt: Reason | null;
+  /** The target has a long first moment, and cannot be judged yet. */
+  readonly needsTime: boolean;
   /** The worker that should serve does not respond. */
   readonly isBlocked: boolean;
   /** For how long the target's present worker has been ready. */
@@ -89,7 +91,7 @@ function onTick(rollout: StopFirstRollout, facts: StopFirstFacts, nowMs: number)
   if (stage === 'start') return next({ ...rollout, stage: 'watch', sinceMs: nowMs }, { kind: 'served' });
   // A worker that has replaced a crashed one has the whole time to pass.
   const overdueMs = Math.min(nowMs - (sinceMs ?? nowMs), facts.readyForMs) - overMs;
-  if (overdueMs < (facts.isBlocked ? hungAfterMs : 0)) return next(rollout);
+  if (facts.needsTime || overdueMs < (facts.isBlocked ? hungAfterMs : 0)) return next(rollout);
   if (facts.isBlocked) return turnRound(rollout, ownReason('its worker hangs'));
   return facts.doubt === null ? next(rollout, { kind: 'end' }) : turnRound(rollout, facts.doubt);
 }
