@@ -351,7 +351,6 @@ export class Balancer {
     const common = { rankKey: sipKey(rankKey), macKeys: macKeys.map(sipKey), balancers };
     pools.applySettings(welcome.pools, common, welcome.nodeStickiness);
     pools.nodes.setLosesMemory(welcome.keepsUsersInMemory === true);
-    pools.nodes.hasOwnStore = welcome.hasOwnStore === true;
     pools.sendAllPins();
     // The first view normally starts the listener, but a cluster without nodes has no views.
     if (!welcome.hasNodes) this.#start();

@@ -166,8 +166,6 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly codeChanges?: number;
   /** Balancer: the app is known to keep users' data in the memory of each worker. */
   readonly keepsUsersInMemory?: boolean;
-  /** Balancer: the app is known to keep its sessions in a store outside its processes, such as connect-redis. */
-  readonly hasOwnStore?: boolean;
   /** Balancer: which version of the app new users see. */
   readonly versions?: VersionPlan;
   /** Balancer and port holder: descriptor 4 is a second listening socket, which redirects plain HTTP to TLS on port `to`. */

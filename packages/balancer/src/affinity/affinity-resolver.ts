@@ -72,10 +72,6 @@ export class AffinityResolver {
   beginsSession = false;
   /** The session id detected in the last response. */
   given: DetectedId | null = null;
-  /** The request is a new program's, and may go to another upstream than its parallel calls. */
-  readonly isUngrouped: boolean;
-  /** The client may have got Limpet's cookie since it sent this request, so a detected id is not enough. */
-  mayHaveCookie = false;
 
   /** `groupsPrograms`: the parallel first requests of a program stay together, as a browser's always do. */
   constructor(pool: PoolPins, request: AffinityRequest, nowMs: number, groupsPrograms = true) {
@@ -92,9 +88,8 @@ export class AffinityResolver {
     this.#affinityKeys = isOfConnection ? [affinityKey, ...own] : own;
     this.#link = pool.link.find(request, nowMs)[0] ?? null;
     const isUnknown = pool.finders.length > 0 && this.#affinityKeys.length === 0;
-    this.isUngrouped =
-      isUnknown && !groupsPrograms && !isBrowser(request) && request.header('user-agent') !== undefined;
-    this.#clientGroup = isUnknown && !this.isUngrouped ? pool.clientGroup.nameOf(request) : null;
+    const isGrouped = isUnknown && (groupsPrograms || isBrowser(request));
+    this.#clientGroup = isGrouped ? pool.clientGroup.nameOf(request) : null;
   }
 
   /**
@@ -245,7 +240,7 @@ export class AffinityResolver {
     // The user's next request may reach another balancer before that has been told of a new id.
     const isFreshKnown = this.given !== null && this.#pool.balancers === 1 && isSessionName(this.given.name);
     const isKnown = this.given === null ? this.#affinityKeys.some(isDetected) : isFreshKnown;
-    return isKnown && !this.mayHaveCookie && !this.#affinityKeys.some(isInserted);
+    return isKnown && !this.#affinityKeys.some(isInserted);
   }
 
   /** Whether `readBody` needs the next piece of the response body. */

@@ -235,11 +235,6 @@ test("sets its cookie after the app's token, and keeps that user at the node of 
 
 describe('the parallel first calls of a client', () => {
   const program = ['User-Agent: k6'];
-  const cookies: Record<string, string> = {
-    '/id': `sid=${randomUUID()}`,
-    '/number': 'user=7',
-    '/token': 'token=eyJhbGci',
-  };
 
   /** Starts two nodes. The result sends requests one by one, and has them answered in their order once all have arrived. */
   async function start(welcome: Partial<Welcome> = {}, hasLimpetSessions = false) {
@@ -248,7 +243,7 @@ describe('the parallel first calls of a client', () => {
     const held: (() => void)[] = [];
     const port = await startNamed(cluster, (name) => ({ url = '' }, response) => {
       if (!hasLimpetSessions) response.setHeader('limpet-sessions', 'none');
-      response.setHeader('Set-Cookie', cookies[url] ?? []);
+      if (url === '/id') response.setHeader('Set-Cookie', `sid=${randomUUID()}`);
       held.push(() => response.end(name));
     });
     return async (paths: readonly string[], lines: readonly string[] = program) => {
@@ -266,14 +261,12 @@ describe('the parallel first calls of a client', () => {
   }
 
   test.each([
-    { nodes: 2, what: 'a fresh cluster' },
-    { nodes: 2, what: 'an app with a store of its own', before: ['/id'], welcome: { hasOwnStore: true } },
-    { nodes: 1, what: 'an app that has set a JWT, which it may also keep', before: ['/token'] },
-    { nodes: 2, what: "an app with Limpet's sessions", before: ['/id'], hasLimpetSessions: true },
+    { nodes: 1, what: 'a fresh cluster' },
+    { nodes: 1, what: 'an app that sets no cookie', before: ['/'] },
     { nodes: 1, what: 'an app that has set a session id', before: ['/id'] },
-    { nodes: 1, what: "an app that has set a user's number", before: ['/number'] },
-    { nodes: 1, what: 'an app that keeps users in its memory', welcome: { keepsUsersInMemory: true } },
-    { nodes: 1, what: 'a browser', lines: [...program, 'Accept-Language: en'] },
+    { nodes: 2, what: 'an app with --stickiness none', welcome: { nodeStickiness: { stickiness: [], failback: false } } },
+    { nodes: 2, what: "an app with Limpet's sessions", before: ['/id'], hasLimpetSessions: true },
+    { nodes: 1, what: 'a browser', before: ['/id'], hasLimpetSessions: true, lines: [...program, 'Accept-Language: en'] },
   ])('reach $nodes of two nodes for $what', async ({ nodes, before = [], welcome, hasLimpetSessions, lines }) => {
     const call = await start(welcome, hasLimpetSessions);
     await call(before);
@@ -281,26 +274,11 @@ describe('the parallel first calls of a client', () => {
     expect(new Set(responses.map(({ body }) => body)).size).toBe(nodes);
   });
 
-  test('reach one node once a client with cookies has sent a token', async () => {
+  test('leave a program at the node of its sign-in, whose response sets no cookie and is not the last', async () => {
     const call = await start();
-    const jar = (await call(['/post'])).flatMap(({ head }) => cookiesOf(head));
-    await call(['/'], [...showing(jar), 'Authorization: Bearer 1']);
-    const responses = await call(Array(8).fill('/post'));
-    expect(new Set(responses.map(({ body }) => body)).size).toBe(1);
-  });
-
-  test.each([
-    ['/id', '/'],
-    ['/', '/id'],
-    ['/number', '/'],
-    ['/token', '/'],
-    ['/post', '/'],
-    ['/', '/post'],
-  ])("keep the app's very first sign-in, with %s before %s", async (...paths) => {
-    const call = await start();
-    const responses = await call(paths);
+    const responses = await call(['/post', '/post']);
     const jar = new Map(responses.flatMap(({ head }) => cookiesOf(head)).map((pair) => [pair.split('=')[0], pair]));
     const [next] = await call(['/'], [...program, ...showing([...jar.values()])]);
-    expect(next?.body).toBe(responses[paths.findIndex((path) => path !== '/')]?.body);
+    expect([responses[1]?.body, next?.body]).toEqual([responses[0]?.body, responses[0]?.body]);
   });
 });

@@ -1,7 +1,6 @@
 import {
   type CandidateAddress,
   type DetectedId,
-  isSafe,
   type Member,
   mcpHeader,
   type NodeId,
@@ -57,14 +56,6 @@ export class NodeAffinity {
   readonly #withSessions = new Set<number>();
   /** A response has set a session id of the app's own. */
   #hasIds = false;
-  /** The app has set a cookie, or a client that keeps cookies has sent it a token. Either may stand for something in the app's memory. */
-  hasCredentials = false;
-  /** The app's sessions are known to be in a store outside its processes. */
-  hasOwnStore = false;
-  /** When the ungrouped call of a program last got Limpet's cookie, in the time of `performance.now()`. */
-  ungroupedCookieMs = Number.NEGATIVE_INFINITY;
-  /** The same for a call that may have signed in, such as a POST. */
-  ungroupedWriteMs = Number.NEGATIVE_INFINITY;
 
   constructor(table: PinTable, misses: AffinityMissLog, sharePins: () => void) {
     this.#table = table;
@@ -99,15 +90,9 @@ export class NodeAffinity {
     return this.#nodes.length > 1;
   }
 
-  /** Whether the app may keep sessions in its process, so that a program's parallel first calls have to reach one node. */
+  /** Whether a program's parallel first calls go to one node. Unless Limpet keeps the sessions, the app may keep anything in its memory. */
   get groupsPrograms(): boolean {
-    if (!this.isDefault) return true;
-    return this.#isNeeded !== false && (this.#misses.losesMemory || this.hasSeenSignIn);
-  }
-
-  /** A response may have begun a session in the app's process. */
-  get hasSeenSignIn(): boolean {
-    return !this.hasOwnStore && (this.#hasIds || this.hasCredentials);
+    return !this.isDefault || this.#isNeeded !== false;
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
@@ -269,28 +254,9 @@ export class NodeAffinityRequest {
     // A single node may get others by `limpet scale`. Until then, only a user who gets a cookie of the app gets Limpet's, too.
     const isAlone = !this.#affinity.isSpread && setCookies.length === 0;
     const isNeedless = this.#affinity.isDefault && (hasSessions || isAlone);
-    head.addCookies(this.#learn(resolver, new ResponseForAffinity(head, setCookies), hasSession || isNeedless));
-  }
-
-  /**
-   * Learns from the response, and returns the cookies to add. The app's very first session may begin among a program's ungrouped calls, whose
-   * cookies must not lead away from it: that sign-in replaces the cookie of an earlier response, and a later response sets none.
-   */
-  #learn(resolver: AffinityResolver, response: ResponseForAffinity, isBare: boolean): readonly string[] {
-    const affinity = this.#affinity;
-    const { isUngrouped } = resolver;
-    const { head, receivedMs } = this.#request;
-    resolver.mayHaveCookie = isUngrouped && affinity.ungroupedCookieMs > receivedMs;
-    const isRead = isSafe(head.method);
-    const mayBeSignedIn = affinity.hasSeenSignIn || (isRead && affinity.ungroupedWriteMs > receivedMs);
-    const isAfterSignIn = isUngrouped && mayBeSignedIn && response.setCookies.length === 0;
-    const lines = resolver.onResponse(response, choiceInputsNow(), isBare || isAfterSignIn);
-    affinity.hasCredentials ||= response.setCookies.length > 0 || (this.isPinned && head.lines.has('authorization'));
-    affinity.onResponse(resolver.given);
-    if (!isUngrouped || lines.length === 0) return lines;
-    affinity.ungroupedCookieMs = performance.now();
-    if (!isRead) affinity.ungroupedWriteMs = affinity.ungroupedCookieMs;
-    return lines;
+    const response = new ResponseForAffinity(head, setCookies);
+    head.addCookies(resolver.onResponse(response, choiceInputsNow(), hasSession || isNeedless));
+    this.#affinity.onResponse(resolver.given);
   }
 
   /** Whether the response may open a connection that consists of many requests. */

@@ -116,8 +116,6 @@ export interface ClusterContext
   reloading: Promise<readonly OptionDifference[]> | null;
   /** A worker has reported that the app keeps users' data in its memory. */
   keepsUsersInMemory: boolean;
-  /** See `Welcome.hasOwnStore`. */
-  hasOwnStore: boolean;
   /** The advice on `NODE_APP_INSTANCE` as it was last logged. */
   instanceAdvice: string | null;
   /** A worker cannot use the repository, as the balancers were last told. */
@@ -199,7 +197,6 @@ export function createContext(
     inEffect: recordOptions(options, keys),
     reloading: null,
     keepsUsersInMemory: false,
-    hasOwnStore: false,
     instanceAdvice: null,
     isCutOff: false,
     appSettings: new AppSettings(),

@@ -117,7 +117,6 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       publishCutOff(cluster);
       cluster.appSessions.record(cluster.workers.all);
       publishUserMemory(cluster);
-      publishOwnStore(cluster);
       // What is found earlier is in the banner.
       if (cluster.phase === 'ready' && stats.appMemory?.length)
         for (const line of cluster.appMemory.takeNews()) cluster.warn(line);
@@ -149,13 +148,6 @@ function publishUserMemory(cluster: ClusterContext): void {
     ({ stats }) => stats.appSessions?.keptIn === 'memory' || stats.appMemory?.some(({ isUserData }) => isUserData),
   );
   if (cluster.keepsUsersInMemory) welcomeBalancers(cluster);
-}
-
-function publishOwnStore(cluster: ClusterContext): void {
-  const hasOwnStore = cluster.appSessions.current?.keptIn === 'store';
-  if (hasOwnStore === cluster.hasOwnStore) return;
-  cluster.hasOwnStore = hasOwnStore;
-  welcomeBalancers(cluster);
 }
 
 function publishCutOff(cluster: ClusterContext): void {

@@ -29,7 +29,6 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     ...(cluster.state.refusing !== null && { refusing: cluster.state.refusing }),
     codeChanges: cluster.state.codeChanges,
     keepsUsersInMemory: cluster.keepsUsersInMemory,
-    hasOwnStore: cluster.hasOwnStore,
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),
     ...(port.redirectUrl !== null && { redirect: { to: port.number } }),
     ...(role === 'balancer' && options.tls.length > 0 && { ticketKey: cluster.tickets.key }),
