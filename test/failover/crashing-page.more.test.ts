@@ -82,7 +82,7 @@ describe('a page that crashes while its database is away', () => {
     expect(after.map(({ body }) => body)).toEqual(Array(10).fill('rows'));
   });
 
-  test('a refused page serves everybody again after the first trial that succeeds', async () => {
+  test('a refused page serves everybody again after the first probe that succeeds', async () => {
     const refusal = await refuseDuringOutage();
     expect(Number(refusal?.headers['retry-after'])).toBeLessThanOrEqual(3);
     rmSync(outage());

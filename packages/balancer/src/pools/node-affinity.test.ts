@@ -264,9 +264,19 @@ describe('the parallel first calls of a client', () => {
     { nodes: 1, what: 'a fresh cluster' },
     { nodes: 1, what: 'an app that sets no cookie', before: ['/'] },
     { nodes: 1, what: 'an app that has set a session id', before: ['/id'] },
-    { nodes: 2, what: 'an app with --stickiness none', welcome: { nodeStickiness: { stickiness: [], failback: false } } },
+    {
+      nodes: 2,
+      what: 'an app with --stickiness none',
+      welcome: { nodeStickiness: { stickiness: [], failback: false } },
+    },
     { nodes: 2, what: "an app with Limpet's sessions", before: ['/id'], hasLimpetSessions: true },
-    { nodes: 1, what: 'a browser', before: ['/id'], hasLimpetSessions: true, lines: [...program, 'Accept-Language: en'] },
+    {
+      nodes: 1,
+      what: 'a browser',
+      before: ['/id'],
+      hasLimpetSessions: true,
+      lines: [...program, 'Accept-Language: en'],
+    },
   ])('reach $nodes of two nodes for $what', async ({ nodes, before = [], welcome, hasLimpetSessions, lines }) => {
     const call = await start(welcome, hasLimpetSessions);
     await call(before);

@@ -1,6 +1,6 @@
 import {
+  type CrashProbe,
   CrashSuspects,
-  type CrashTrial,
   decideSuspicion,
   implicatesRequest,
   isUnreportedCrash,
@@ -21,9 +21,6 @@ export interface BlameContext extends RequestServices {
   readonly suspects: CrashSuspects;
   readonly quarantine: CrashQuarantine;
 }
-
-/** The share of its deadline for which a request that may hang a worker waits for a second node. */
-const spareNodeShare = 0.75;
 
 /** The `CrashSuspects.hash` of the request's route. */
 export function routeHashOf(head: Pick<RequestHead, 'method' | 'path' | 'pathBytes'>): number {
@@ -52,8 +49,8 @@ export class CrashBlame {
   /** The request has been in the crash quarantine, so all further attempts must be too. */
   #isSerial = false;
   /** Set if the request tests whether a refusal is still needed. */
-  #trial: CrashTrial | null = null;
-  #trialTimer: NodeJS.Timeout | undefined;
+  #probe: CrashProbe | null = null;
+  #probeTimer: NodeJS.Timeout | undefined;
 
   constructor(context: BlameContext, request: ProxyRequest) {
     this.#context = context;
@@ -69,36 +66,33 @@ export class CrashBlame {
   admit(): ForwardStep {
     const standing = this.#standing;
     if (standing.kind === 'free') return null;
-    return standing.kind === 'refused' ? this.#tryOrRefuse(standing) : this.#admitWatched(standing.isCertain === true);
+    if (standing.kind === 'refused') return this.#tryOrRefuse(standing);
+    return this.#admitWatched(standing.isLikelyCause === true);
   }
 
-  async #admitWatched(isCertain: boolean): Promise<FinalResult | null> {
-    const { cluster, suspects } = this.#context;
-    const request = this.#request;
-    // If it is the cause after all, it must not hang the last node.
-    const hasSpareNode = (): boolean => cluster.isWhole || (cluster.view?.ring.length ?? 0) > 1;
-    if (!isCertain && suspects.wasAlone(this.#route, performance.now())) {
-      request.sessionPermit?.place.withdraw();
-      await request.waitUntil(hasSpareNode, spareNodeShare * request.waitLeftMs);
-    }
-    const { waitLeftMs } = request;
-    const isIn = await this.#enterQuarantine(isCertain ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2));
-    // The requests before it in the quarantine may have crashed more workers.
+  /** The likely cause never runs outside the quarantine, because its waiting requests would crash all workers at once. */
+  async #admitWatched(isLikelyCause: boolean): Promise<FinalResult | null> {
+    const { waitLeftMs } = this.#request;
+    const isIn = await this.#enterQuarantine(isLikelyCause ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2));
+    // The requests before it in the quarantine may have crashed more workers, or cleared the route.
     const now = this.#standing;
     if (now.kind === 'refused') return this.#tryOrRefuse(now);
-    return isIn || !isCertain ? null : request.giveUp('LIMPET_NOT_EXECUTED');
+    if (now.kind === 'watched') return isIn || !isLikelyCause ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED');
+    this.#isSerial = false;
+    this.leaveQuarantine();
+    return null;
   }
 
-  /** After the pause, and while all nodes serve, one request is let through as a trial. */
+  /** After the pause, and while all nodes serve, one request is let through as a probe. */
   #tryOrRefuse({ why, forMs }: SuspectStatus & { readonly kind: 'refused' }): FinalResult | null {
     const { suspects, cluster, log } = this.#context;
     if (forMs === 0 && cluster.isWhole) {
-      this.#trial = suspects.beginTrial(this.#route, this.#request.session, performance.now());
+      this.#probe = suspects.beginProbe(this.#route, this.#request.session, performance.now());
       this.#isSerial = true;
       return null;
     }
     const whom = why === 'route' ? 'everybody' : 'its session';
-    const text = `requests like one that crashed workers are refused to ${whom}, until a trial request succeeds or you restart the app`;
+    const text = `requests like one that crashed workers are refused to ${whom}, until one that is let through succeeds, or you restart the app`;
     warnRateLimited(log, `refused to ${whom}`, requesterOf(this.#request), text);
     const retryAfter = Math.max(1, Math.ceil(forMs / 1000));
     return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter };
@@ -115,7 +109,7 @@ export class CrashBlame {
   /** Whether another attempt may begin. A suspected request stays in the crash quarantine for all of them, also after a 421. */
   async admitRetry(isSerial: boolean): Promise<boolean> {
     if (!isSerial && !this.#isSerial) return true;
-    return (await this.#enterQuarantine()) && (this.#trial !== null || this.#standing.kind !== 'refused');
+    return (await this.#enterQuarantine()) && (this.#probe !== null || this.#standing.kind !== 'refused');
   }
 
   async #enterQuarantine(waitMs = this.#request.waitLeftMs): Promise<boolean> {
@@ -126,7 +120,7 @@ export class CrashBlame {
     request.sessionPermit?.place.withdraw();
     const release = await request.waitFor(quarantine.acquire(waitMs));
     if (release === null) return false;
-    if (!(await request.waitUntil(() => cluster.isWhole, Math.max(0, request.waitLeftMs - keptMs)))) {
+    if (!(await request.waitUntil(() => cluster.hasAllNodes, Math.max(0, request.waitLeftMs - keptMs)))) {
       release();
       return false;
     }
@@ -140,17 +134,17 @@ export class CrashBlame {
     this.#releaseQuarantine = null;
   }
 
-  /** A stream may never end, so a trial has succeeded when its worker has survived for a while. */
+  /** A stream may never end, so a probe has succeeded when its worker has survived for a while. */
   onResponseBegun(): void {
-    if (this.#trial !== null) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
+    if (this.#probe !== null) this.#probeTimer = setTimeout(this.#probe.succeed, quarantineHoldMs);
   }
 
   onServed(): void {
-    this.#trial?.succeed();
+    this.#probe?.succeed();
   }
 
   onBroken(): void {
-    clearTimeout(this.#trialTimer);
+    clearTimeout(this.#probeTimer);
   }
 
   /** A crash counts against the request that was running, although nobody waits for its response. */
@@ -164,8 +158,8 @@ export class CrashBlame {
   /** The worker has died while it may have run this request. Returns how suspect the request is for another attempt. */
   async onDeath(upstream: NodeConnections): Promise<Suspicion> {
     const suspicion = await this.#recordDeath(upstream);
-    // A retry of a trial request would crash a second worker.
-    return this.#trial !== null && implicatesRequest(suspicion) ? 'alone' : suspicion;
+    // A retry of a probe would crash a second worker.
+    return this.#probe !== null && implicatesRequest(suspicion) ? 'alone' : suspicion;
   }
 
   async #recordDeath(upstream: NodeConnections): Promise<Suspicion> {
@@ -198,11 +192,11 @@ export class CrashBlame {
     return suspicion === 'alone' ? 'among' : 'unsure';
   }
 
-  /** Delays the error page until the cluster has recovered, so that a client in a loop cannot crash nodes faster than they restart. */
+  /** Delays the error page until all nodes are back, so that a client in a loop cannot crash nodes faster than they restart. */
   async untilRecovered(): Promise<void> {
     this.reportCulprit();
     const { cluster } = this.#context;
-    await this.#request.waitUntil(() => cluster.isWhole);
+    await this.#request.waitUntil(() => cluster.hasAllNodes);
   }
 
   reportCulprit(): void {
@@ -214,8 +208,8 @@ export class CrashBlame {
   close(): void {
     if (this.#ended.length > 0)
       this.#context.suspects.restartPause(this.#route, this.#request.session, performance.now());
-    clearTimeout(this.#trialTimer);
-    this.#trial?.end(performance.now());
+    clearTimeout(this.#probeTimer);
+    this.#probe?.end(performance.now());
     this.leaveQuarantine();
   }
 }

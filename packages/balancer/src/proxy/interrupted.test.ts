@@ -55,6 +55,14 @@ async function startBlocked(nodes: number, reads: number, atN2 = respond): Promi
   };
 }
 
+/** n1 is back, at the first step of its slow start. */
+function publishReturn(): void {
+  const { view } = cluster;
+  const members = { ...view.members, [n1]: { id: n1, incarnation: 2 } };
+  const slowStart = { nodes: { [n1]: 1 / 256 }, shift: 1 };
+  cluster.publish({ ...view, number: view.number + 1, ring: [n1, ...view.ring], members, slowStart });
+}
+
 // Only Linux tells whether a closed socket had unread bytes.
 describe('when a blocked worker dies', () => {
   beforeEach(({ skip }) => skip(process.platform !== 'linux', 'only Linux has sockets that prove a request unread'));
@@ -103,32 +111,56 @@ test('counts a crash against the running request although its client has left', 
   expect(urlsAt(cluster.worker(n2))).toEqual([]);
 });
 
-test('serves a page to many users side by side, although it was the only open request when a worker hung', async () => {
-  const responses: ServerResponse[] = [];
-  const end = await startBlocked(2, 1, (_, response) => void responses.push(response));
-  const report = raw(port, get('/report', [cookie]));
-  await letBalancerRun();
-  end('self');
-  cluster.settle();
-  await report;
-  const later = Array.from({ length: 10 }, () => raw(port, get('/report')));
-  await until(() => responses.length === later.length);
-  for (const response of responses) response.end();
-  for (const { status } of await Promise.all(later)) expect(status).toBe(200);
+describe('a page that was the only open request in a crash', () => {
+  /** n1 has crashed, and is not back. `atN2` gets the responses that n2 has to send. */
+  async function crashAlone(nodes: number, atN2: ServerResponse[]) {
+    const end = await startBlocked(nodes, 1, (_, response) => void atN2.push(response));
+    const report = raw(port, get('/report', [cookie]));
+    await letBalancerRun();
+    end('self');
+    await until(() => warnings.includes('a request may have ended the node that ran it'));
+    return { report, other: `Cookie: JSESSIONID=${cluster.sessionAt(n2)}` };
+  }
+
+  test('waits until the node is back, however many others serve, and then runs for one user at a time', async () => {
+    const responses: ServerResponse[] = [];
+    const { report, other } = await crashAlone(4, responses);
+    const later = Array.from({ length: 8 }, () => raw(port, get('/report', [other])));
+    await sleep(quarantineWaitMs + 200);
+    expect(responses.length).toBe(0);
+    cluster.settle();
+    await report;
+    await until(() => responses.length > 0);
+    await letBalancerRun();
+    expect(responses.length).toBe(1);
+
+    // One response clears the page, so the others run side by side.
+    responses[0]?.end();
+    await until(() => responses.length === later.length);
+    for (const response of responses.slice(1)) response.end();
+    for (const { status } of await Promise.all(later)) expect(status).toBe(200);
+  });
+
+  test('does not wait for the end of the slow start of the node', async () => {
+    const responses: ServerResponse[] = [];
+    const { report, other } = await crashAlone(2, responses);
+    const later = raw(port, get('/report', [other]));
+    publishReturn();
+    expect((await report).status).toBe(502);
+    await until(() => responses.length > 0);
+    responses[0]?.end();
+    expect((await later).status).toBe(200);
+  });
 });
 
-test('keeps such a page from the last node while the other one returns', async () => {
-  const end = await startBlocked(2, 1, (_, response) => void response.end());
-  const report = raw(port, get('/report', [cookie]));
+test('retries the clicks beside a crash when the node is back, before its slow start has ended', async () => {
+  const end = await startBlocked(2, 2);
+  const clicks = ['/a', '/b'].map((path) => raw(port, get(path, [cookie])));
   await letBalancerRun();
   end('self');
-  await until(() => warnings.includes('a request may have ended the node that ran it'));
-  const later = raw(port, get('/report'));
-  await sleep(quarantineWaitMs + 200);
-  expect(urlsAt(cluster.worker(n2))).toEqual([]);
-  cluster.settle();
-  await report;
-  expect((await later).status).toBe(200);
+  await cluster.addWorker(n1, respond, 2);
+  publishReturn();
+  expect((await Promise.all(clicks)).map(({ status }) => status)).toEqual([200, 200]);
 });
 
 test('does not count a crash against a long poll that the living worker had closed', async () => {

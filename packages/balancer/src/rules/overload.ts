@@ -20,18 +20,18 @@ const calmMs = 3_000;
 const waitShare = 0.6;
 /** A node may always have this many requests. */
 const backlogMin = 16;
-/** The last request of a trial waits for about this share of that time. The share rises by the step after a trial that has shown nothing. */
-const [trialShare, trialStep] = [1.05, 0.25];
+/** The last request of an experiment waits for about this share of that time. The share rises by the step after an experiment that has shown nothing. */
+const [experimentShare, experimentStep] = [1.05, 0.25];
 
 /**
- * Under the limit nobody waits long enough to give up, so refusals cannot show that it is still needed. A trial raises the limit until the
+ * Under the limit nobody waits long enough to give up, so refusals cannot show that it is still needed. An experiment raises the limit until the
  * backlog has reached it once. A limit that stayed up until clients give up would lose every request that came in the meantime.
  */
-interface LimitTrial {
+interface LimitExperiment {
   readonly share: number;
   /** The raised limit; 0 once the backlog has reached it. */
   backlogMax: number;
-  /** As in a `LoadPeriod`, since the trial began. */
+  /** As in a `LoadPeriod`, since the experiment began. */
   givenUp: number;
   patient: number;
 }
@@ -87,8 +87,8 @@ export class OverloadRule {
   #limitedUntilMs = 0;
   /** Since the limit was set, there has been a period in which few clients gave up. */
   #hasHelped = false;
-  #trial: LimitTrial | null = null;
-  /** When the requests of the last trial, or those from before the limit, are over. */
+  #experiment: LimitExperiment | null = null;
+  /** When the requests of the last experiment, or those from before the limit, are over. */
   #clearedAtMs = 0;
 
   /** `listWaiting`: when each request was sent whose client still waits for its response. */
@@ -100,10 +100,10 @@ export class OverloadRule {
   admits(nowMs: number): boolean {
     const isWorking = nowMs - this.#respondedAtMs < this.#clientTimeoutMs;
     if (nowMs >= this.#limitedUntilMs || !isWorking || this.#backlog < this.#backlogMax) return true;
-    const trial = this.#trial;
-    if (trial !== null && trial.backlogMax > 0) {
-      if (this.#backlog < trial.backlogMax) return true;
-      trial.backlogMax = 0;
+    const experiment = this.#experiment;
+    if (experiment !== null && experiment.backlogMax > 0) {
+      if (this.#backlog < experiment.backlogMax) return true;
+      experiment.backlogMax = 0;
       this.#clearedAtMs = nowMs + 2 * this.#clientTimeoutMs;
     }
     this.#period.refused += 1;
@@ -180,11 +180,11 @@ export class OverloadRule {
     this.#backlogMax = Math.max(backlogMin, waitShare * this.#countServedInTime(periods));
     this.#clearedAtMs = nowMs + clearingFactor * this.#clientTimeoutMs;
     this.#limitedUntilMs = this.#clearedAtMs;
-    this.#trial = null;
+    this.#experiment = null;
     this.#hasHelped = false;
   }
 
-  /** Call at the end of a period in which the node was busy, and requests were refused or a trial's backlog grew. */
+  /** Call at the end of a period in which the node was busy, and requests were refused or an experiment's backlog grew. */
   #renewLimit(nowMs: number): void {
     if (!this.#clientsGiveUp) {
       this.#hasHelped = true;
@@ -193,16 +193,16 @@ export class OverloadRule {
     } else if (this.#hasHelped) this.#limit([this.#period], nowMs);
   }
 
-  /** Ends the limit if the clients of the last trial have waited. Otherwise begins the next trial. */
+  /** Ends the limit if the clients of the last experiment have waited. Otherwise begins the next experiment. */
   #raiseLimit(): void {
-    const last = this.#trial;
+    const last = this.#experiment;
     if (last !== null && last.givenUp < givenUpShare * last.patient) {
       this.#limitedUntilMs = 0;
       return;
     }
-    const share = last !== null && last.givenUp < givenUpMin ? last.share + trialStep : trialShare;
+    const share = last !== null && last.givenUp < givenUpMin ? last.share + experimentStep : experimentShare;
     const backlogMax = share * this.#countServedInTime([this.#last, this.#period]);
-    this.#trial = { share, backlogMax, givenUp: 0, patient: 0 };
+    this.#experiment = { share, backlogMax, givenUp: 0, patient: 0 };
     this.#clearedAtMs = Number.POSITIVE_INFINITY;
   }
 
@@ -212,12 +212,12 @@ export class OverloadRule {
     const isBusy = 2 * period.busyResponses > period.responses;
     const hasGrown = period.least - this.#last.least > growthShare * period.responses + fewRequests;
     this.#growing = isBusy && hasGrown ? [...this.#growing, period].slice(-periodsMin) : [];
-    const trial = this.#trial;
-    if (trial !== null) {
-      trial.givenUp += period.givenUp;
-      trial.patient += period.patient;
+    const experiment = this.#experiment;
+    if (experiment !== null) {
+      experiment.givenUp += period.givenUp;
+      experiment.patient += period.patient;
     }
-    const isFilling = trial !== null && hasGrown && nowMs < this.#limitedUntilMs;
+    const isFilling = experiment !== null && hasGrown && nowMs < this.#limitedUntilMs;
     if (isBusy && (period.refused > 0 || isFilling)) this.#renewLimit(nowMs);
     for (const earlier of this.#counted) {
       earlier.isInBacklog = earlier.pending > 0 && !this.#isOvertaken(earlier.toMs, nowMs);

@@ -71,6 +71,8 @@ export class ClusterState {
   /** The routing table of the newest view. Swapped whole: a request reads it once per attempt. */
   table: RoutingTable | null = null;
   #settled: { readonly view: ViewNumber; readonly whole: boolean } | null = null;
+  /** The size of the largest ring since the cluster was last whole. */
+  #fullRingSize = 0;
   readonly #deaths = new Map<string, Death>();
   /** Addresses of the members that are suspect. */
   #suspects: ReadonlySet<string> = new Set();
@@ -114,6 +116,12 @@ export class ClusterState {
   get isWhole(): boolean {
     const view = this.view;
     return this.#settled?.whole === true && view !== null && compareViews(this.#settled.view, view) === 0;
+  }
+
+  /** No node is missing. Unlike `isWhole`, this holds during a slow start, which may outlast a request's deadline. */
+  get hasAllNodes(): boolean {
+    const view = this.view;
+    return this.isWhole || (view?.slowStart !== undefined && view.ring.length >= this.#fullRingSize);
   }
 
   /** The last view that the supervisor reported as settled. */
@@ -160,6 +168,7 @@ export class ClusterState {
   onMessage(message: Extract<FromSupervisor, { kind: 'views' | 'settled' | 'suspects' }>): void {
     if (message.kind === 'settled') {
       this.#settled = message;
+      if (this.isWhole) this.#fullRingSize = this.view?.ring.length ?? 0;
       this.#wake();
       return;
     }
@@ -173,6 +182,7 @@ export class ClusterState {
     for (const view of message.views) {
       const present = this.view;
       if (present !== null && compareViews(view, present) <= 0) continue;
+      this.#fullRingSize = Math.max(this.#fullRingSize, view.ring.length);
       this.#swap(view);
       this.#onView(view);
     }

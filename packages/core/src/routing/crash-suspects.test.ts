@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { SessionId } from '../base/ids.ts';
-import { CrashSuspects, routeDeathsMax, servedMin, suspectsMax, suspicionMs, trialPausesMs } from './crash-suspects.ts';
+import { CrashSuspects, probePausesMs, routeDeathsMax, servedMin, suspectsMax, suspicionMs } from './crash-suspects.ts';
 
-const [first = 0, second = 0, third = 0] = trialPausesMs;
+const [first = 0, second = 0, third = 0] = probePausesMs;
 
 const session = 'a session' as SessionId;
 const other = 'another session' as SessionId;
@@ -202,34 +202,34 @@ describe.each<[string, (at: number) => string, SessionId | null]>([
     return standing.kind === 'refused' ? standing.forMs : standing.kind;
   };
 
-  test('lets one trial through after a pause that counts from the recovery', () => {
+  test('lets one probe through after a pause that counts from the recovery', () => {
     const suspects = refuse();
     suspects.recordRecovery(5_000);
     suspects.recordRecovery(5_500);
     expect([waitMs(suspects, 5_000), waitMs(suspects, 5_000 + first)]).toEqual([first, 0]);
-    suspects.beginTrial(routeAt(4), who, 5_000 + first);
+    suspects.beginProbe(routeAt(4), who, 5_000 + first);
     expect(waitMs(suspects, 30_000)).toBe(first);
   });
 
-  test('pauses longer after each trial that crashes, but not after one whose client has left', () => {
+  test('pauses longer after each probe that crashes, but not after one whose client has left', () => {
     const suspects = refuse();
-    suspects.beginTrial(routeAt(4), who, 3_000).end(3_000);
+    suspects.beginProbe(routeAt(4), who, 3_000).end(3_000);
     expect(waitMs(suspects, 3_000)).toBe(first);
     const pauses = [10_000, 20_000].map((nowMs) => {
-      const trial = suspects.beginTrial(routeAt(nowMs), who, nowMs);
+      const probe = suspects.beginProbe(routeAt(nowMs), who, nowMs);
       suspects.recordCrash(routeAt(nowMs), who, alone(`n1.${nowMs}`), nowMs);
-      trial.end(nowMs);
+      probe.end(nowMs);
       return waitMs(suspects, nowMs);
     });
     expect(pauses).toEqual([second, third]);
   });
 
-  test('ends with the first trial that succeeds, and returns with the next crash', () => {
+  test('ends with the first probe that succeeds, and returns with the next crash', () => {
     const suspects = refuse();
-    const trial = suspects.beginTrial(routeAt(4), who, first);
-    trial.succeed();
+    const probe = suspects.beginProbe(routeAt(4), who, first);
+    probe.succeed();
     suspects.served(routeAt(4), who);
-    trial.end(first);
+    probe.end(first);
     expect(waitMs(suspects, first)).toBeTypeOf('string');
     expect(suspects.standing(routeAt(4), who, first).kind).toBe('free');
     suspects.recordCrash(routeAt(5), who, alone('n1.2'), first);

@@ -1,10 +1,10 @@
 import { failureTime } from '../base/failure-time.ts';
 import type { SessionId } from '../base/ids.ts';
 
-/** How long a crash is remembered. A refusal ends after this time even if no trial request has ended it. */
+/** How long a crash is remembered. A refusal ends after this time even if no probe has ended it. */
 export const suspicionMs = failureTime(60_000);
-/** The pauses before each trial request of a refusal. The last one repeats. */
-export const trialPausesMs = [2_000, 3_000, 5_000, 8_000, 13_000, 20_000].map(failureTime);
+/** The pauses before each probe of a refusal. The last one repeats. */
+export const probePausesMs = [2_000, 3_000, 5_000, 8_000, 13_000, 20_000].map(failureTime);
 /** The size of each table (by route, and by session and route). The oldest entry is evicted first. */
 export const suspectsMax = 1_000;
 /** After this many crashes within `suspicionMs` by one session on one route, the session is refused on that route. */
@@ -41,17 +41,17 @@ function hashText(text: string): number {
 }
 
 /**
- * Checked before a request is sent. `watched`: send such requests one at a time, and only while the cluster is settled and whole.
- * Unless the evidence is certain, the request may be innocent, and is sent after a short wait in any case.
- * `refused`: `forMs` is the time until the next trial request. At 0, the caller may send this request after `beginTrial`.
+ * Checked before a request is sent. `watched`: send such requests one at a time, and only while all nodes serve.
+ * A request that is not the likely cause is sent after a short wait in any case.
+ * `refused`: `forMs` is the time until the next probe. At 0, the caller may send this request after `beginProbe`.
  */
 export type SuspectStatus =
   | { readonly kind: 'free' }
-  | { readonly kind: 'watched'; readonly isCertain?: true }
+  | { readonly kind: 'watched'; readonly isLikelyCause?: true }
   | { readonly kind: 'refused'; readonly why: 'route' | 'session'; readonly forMs: number };
 
 /** The one request that tests whether a refusal is still needed, as in the half-open state of a circuit breaker. */
-export interface CrashTrial {
+export interface CrashProbe {
   /** The request has got a response, so the refusal ends. */
   succeed(): void;
   /** The request is over. Unless it has succeeded, the next pause begins. */
@@ -64,7 +64,7 @@ export interface CrashEvidence {
   readonly ended: string;
   /** Its own code has thrown, or no other suspect ran there. */
   readonly isCertain: boolean;
-  /** No other request ran there, though a timer may have. */
+  /** No other request ran there. That makes it the likely cause, but a timer may have thrown, so one response clears it. */
   readonly wasAlone?: boolean;
 }
 
@@ -82,13 +82,13 @@ interface CrashHistory {
   /** By the address of the worker, oldest first. */
   readonly deaths: Map<string, CrashRecord>;
   refusedUntil: number;
-  /** Refusals that have begun, and trial requests that have crashed. Each makes the next pause longer. */
+  /** Refusals that have begun, and probes that have crashed. Each makes the next pause longer. */
   trips: number;
-  /** When the pause before the next trial request began. */
+  /** When the pause before the next probe began. */
   pausedAtMs: number;
   /** The crashed worker has not been replaced yet. When it is, the pause begins again. */
   awaitsRecovery: boolean;
-  hasTrial: boolean;
+  hasProbe: boolean;
   /** Requests that a worker has answered since the last death. */
   served: number;
 }
@@ -160,7 +160,7 @@ export class CrashSuspects {
     const death: CrashRecord = { atMs: nowMs, isCertain, wasAlone, weight: isDoubtful ? doubtfulWeight : 1 };
     // Each path counts once, so that one broken page does not close its siblings.
     const isOfFamily = session === null && family !== null && likelihood > 0;
-    if (isOfFamily && (!this.#routes.has(route) || this.#families.get(family)?.hasTrial))
+    if (isOfFamily && (!this.#routes.has(route) || this.#families.get(family)?.hasProbe))
       count(this.#families, family, ended, death, routeDeathsMax);
     // If the route works for other clients, the crash counts only against this session.
     if (!isDoubtful) count(this.#routes, route, ended, death, routeDeathsMax);
@@ -206,12 +206,12 @@ export class CrashSuspects {
     if (this.isEmpty) return free;
     const refusals = this.#refusals(route, session, nowMs);
     if (refusals[0] !== undefined) {
-      const forMs = Math.max(...refusals.map(({ history }) => untilTrialMs(history, nowMs)));
+      const forMs = Math.max(...refusals.map(({ history }) => untilProbeMs(history, nowMs)));
       return { kind: 'refused', why: refusals[0].why, forMs };
     }
     const own = session === null ? null : read(this.#sessionRoutes, sessionRouteKey(session, route), nowMs);
     const ofAll = read(this.#routes, route, nowMs);
-    if (hasCertain(own) || hasCertain(ofAll)) return certain;
+    if (hasDeath(own, 'isCertain') || hasDeath(ofAll, 'isCertain') || hasDeath(ofAll, 'wasAlone')) return likelyCause;
     if (weigh(own) >= 1 || weigh(ofAll) >= 1) return watched;
     // Crashes on other routes mean nothing for one that has responded lately.
     if (this.isAnswered(route)) return free;
@@ -219,23 +219,18 @@ export class CrashSuspects {
     return read(this.#families, familyOf(route) ?? '', nowMs) === null ? free : watched;
   }
 
-  /** Whether a request of this route was the only one in a crash, and none has been served since. */
-  wasAlone(route: string, nowMs: number): boolean {
-    return [...(read(this.#routes, route, nowMs)?.deaths.values() ?? [])].some(({ wasAlone }) => wasAlone);
-  }
-
-  /** Makes this request the trial of all refusals that apply to it. They let no other request through until it has ended. */
-  beginTrial(route: string, session: SessionId | null, nowMs: number): CrashTrial {
+  /** Makes this request the probe of all refusals that apply to it. They let no other request through until it has ended. */
+  beginProbe(route: string, session: SessionId | null, nowMs: number): CrashProbe {
     let tried = this.#refusals(route, session, nowMs).map(({ history }) => history);
-    for (const history of tried) history.hasTrial = true;
+    for (const history of tried) history.hasProbe = true;
     const finish = (change: Partial<CrashHistory>): void => {
-      for (const history of tried) Object.assign(history, change, { hasTrial: false });
+      for (const history of tried) Object.assign(history, change, { hasProbe: false });
       tried = [];
     };
     return { succeed: () => finish({ refusedUntil: 0 }), end: (pausedAtMs) => finish({ pausedAtMs }) };
   }
 
-  /** Call when a request that has crashed a worker gets its error. Its client may send the next one at once, which must not be a trial. */
+  /** Call when a request that has crashed a worker gets its error. Its client may send the next one at once, which must not be a probe. */
   restartPause(route: string, session: SessionId | null, nowMs: number): void {
     for (const { history } of this.#refusals(route, session, nowMs)) history.pausedAtMs = nowMs;
   }
@@ -277,14 +272,14 @@ export class CrashSuspects {
   }
 }
 
-function untilTrialMs({ trips, pausedAtMs, hasTrial }: CrashHistory, nowMs: number): number {
-  const pauseMs = trialPausesMs[Math.min(trips, trialPausesMs.length) - 1] ?? 0;
-  return hasTrial ? pauseMs : Math.max(0, pausedAtMs + pauseMs - nowMs);
+function untilProbeMs({ trips, pausedAtMs, hasProbe }: CrashHistory, nowMs: number): number {
+  const pauseMs = probePausesMs[Math.min(trips, probePausesMs.length) - 1] ?? 0;
+  return hasProbe ? pauseMs : Math.max(0, pausedAtMs + pauseMs - nowMs);
 }
 
 const free: SuspectStatus = { kind: 'free' };
 const watched: SuspectStatus = { kind: 'watched' };
-const certain: SuspectStatus = { kind: 'watched', isCertain: true };
+const likelyCause: SuspectStatus = { kind: 'watched', isLikelyCause: true };
 
 /** The route without what may be an id: `GET /report/*` for `GET /report/7`. Null for a path of one segment. */
 function familyOf(route: string): string | null {
@@ -295,8 +290,8 @@ function familyOf(route: string): string | null {
   );
 }
 
-const hasCertain = (record: CrashHistory | null): boolean =>
-  record !== null && [...record.deaths.values()].some(({ isCertain }) => isCertain);
+const hasDeath = (record: CrashHistory | null, evidence: 'isCertain' | 'wasAlone'): boolean =>
+  record !== null && [...record.deaths.values()].some((death) => death[evidence]);
 
 const sessionRouteKey = (session: SessionId, route: string): string => `${session} ${route}`;
 
@@ -323,7 +318,7 @@ function count(
   table.set(key, record);
   trim(table, suspectsMax);
   if (record.trips === 0 && weigh(record) < deathsMax) return;
-  if (record.refusedUntil <= death.atMs || record.hasTrial) record.trips += 1;
+  if (record.refusedUntil <= death.atMs || record.hasProbe) record.trips += 1;
   Object.assign(record, { refusedUntil: death.atMs + suspicionMs, pausedAtMs: death.atMs, awaitsRecovery: true });
 }
 
@@ -333,7 +328,7 @@ const emptyHistory = (): CrashHistory => ({
   trips: 0,
   pausedAtMs: 0,
   awaitsRecovery: false,
-  hasTrial: false,
+  hasProbe: false,
   served: 0,
 });
 
@@ -363,7 +358,7 @@ function acquit(table: Map<string, CrashHistory>, key: string): void {
   if (record.deaths.size === 0) table.delete(key);
 }
 
-/** The history that counts against a request. One whose trial has succeeded does not: it is kept only so that a new crash renews the refusal. */
+/** The history that counts against a request. One whose probe has succeeded does not: it is kept only so that a new crash renews the refusal. */
 function read(table: Map<string, CrashHistory>, key: string, nowMs: number): CrashHistory | null {
   expire(table, key, nowMs);
   const record = table.get(key);

@@ -95,7 +95,7 @@ export type RetryDecision =
       readonly kind: 'again';
       readonly prior: PriorResponse | null;
       readonly wait: RetryWait;
-      /** Quarantine: such requests run one at a time, and only while the cluster is settled and whole. */
+      /** Quarantine: such requests run one at a time, and only while all nodes serve. */
       readonly serial: boolean;
     }
   | {
