@@ -114,6 +114,25 @@ test('the folder cannot be written: limpet stop says how many sessions are not s
   expect([savedFiles(cluster).length, logsInSharedMemory(cluster.folder)]).toEqual([1, []]);
 });
 
+test.each([
+  { users: 0, told: /^sessions not saved: ENOTDIR.*the session log stays in / },
+  { users: 1, told: /^1 session not saved: ENOTDIR/ },
+])(
+  'reports a failed save and exits with 1 when no session was counted before the stop, with $users users',
+  async ({ users, told }) => {
+    const cluster = await startCluster({ nodes: 1 });
+    rmSync(join(cluster.runDir, 'sessions'), { recursive: true, force: true });
+    writeFileSync(join(cluster.runDir, 'sessions'), 'not a folder');
+    await createUsers(cluster.url, users);
+    cluster.supervisor.kill('SIGTERM');
+    expect(await cluster.ended()).toBe(1);
+    expect(eventOf(cluster, 'sessions-saved')).toMatchObject({ unsaved: users, msg: expect.stringMatching(told) });
+    rmSync(join(cluster.runDir, 'sessions'));
+    await runLimpet(['stop', '--run-dir', cluster.runDir]);
+    expect(logsInSharedMemory(cluster.folder)).toEqual([]);
+  },
+);
+
 test('supervisor killed, then `limpet stop`: the command saves, and the next start has the sessions', async () => {
   const before = await startCluster({ nodes: 2 });
   const client = new Client(before.url);

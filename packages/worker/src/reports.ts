@@ -44,6 +44,8 @@ export function startReports(
   // At once, so that the supervisor knows before it prints the banner.
   findings.onChange(sendStats);
   memory.onChange(sendStats);
+  // At a full stop, the supervisor tells from this count how many sessions are not saved.
+  control.onMessage(({ kind }) => kind === 'flush' && sendStats());
   let beatAtMs = 0;
   const beat = (): void => {
     beatAtMs = performance.now();

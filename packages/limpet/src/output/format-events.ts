@@ -169,8 +169,9 @@ const keptInMemory =
 /** `1,204 sessions saved in 120 ms`. */
 function formatSaved(event: EventOf<'sessions-saved'>): string {
   const saved = `${sessions(event.sessions)} ${event.isInMemory ? keptInMemory : `saved in ${ms(event.ms)}`}`;
-  if (event.unsaved === 0) return event.why === null ? saved : `${saved}; ${event.why}`;
-  const lost = `${sessions(event.unsaved)} not saved: ${event.why}${formatSavedIn(event.keptIn)}`;
+  if (event.unsaved === 0 && event.keptIn === undefined) return event.why === null ? saved : `${saved}; ${event.why}`;
+  const what = event.unsaved === 0 ? 'sessions' : sessions(event.unsaved);
+  const lost = `${what} not saved: ${event.why}${formatSavedIn(event.keptIn)}`;
   return event.sessions === 0 ? lost : `${saved}; ${lost}`;
 }
 

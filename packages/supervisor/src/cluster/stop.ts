@@ -74,7 +74,8 @@ async function end(cluster: ClusterContext, endProcesses: () => Promise<Unflushe
     sessionLog === null
       ? { sessions: 0, ms: 0, ...unflushed }
       : await sessionLog.save(cluster.stop.sessions, cluster.stop.forced.signal);
-  const saved = outcome !== null && outcome.sessions + outcome.unsaved > 0 ? outcome : null;
+  // A failure is reported also without a count, because a worker that hangs or was killed has not reported its newest sessions.
+  const saved = outcome !== null && (outcome.sessions + outcome.unsaved > 0 || outcome.why !== null) ? outcome : null;
   if (saved !== null) emit({ kind: 'sessions-saved', ...saved });
   // Lets `limpet stop` get its result before the control socket closes.
   cluster.stop.saved.resolve(saved);
