@@ -13,8 +13,9 @@ import {
 } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
 import type { RepositoryEngine, RepositoryEngineOptions } from '../../packages/session/src/stores.ts';
 import { ask } from '../../packages/session/testing/redis-groups.ts';
-import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
+import { hasProgram, startMemcached, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
+import { fetchOnce } from '../support/client.ts';
 import { operate } from '../support/operate.ts';
 import {
   AccountDevice,
@@ -204,8 +205,8 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machine
     const { a, id, restart } = await startMachines();
     const stayed = await begin(a, { user: 'bob' });
     await restart();
-    a.doubt?.(id, true);
-    a.doubt?.(stayed);
+    a.doubt(id, true);
+    a.doubt(stayed);
     expect([await read(a, id), await read(a, stayed)]).toEqual([null, { user: 'bob' }]);
   });
 
@@ -240,7 +241,7 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machine
       await a.open(id, nextRequest());
       await setIdleTimeout(a, id, 1);
       await until(async () => (await ask(redis, 'EXISTS', key)) === '0', 'the key to expire');
-      a.doubt?.(id);
+      a.doubt(id);
       expect(await read(a, id)).toMatchObject({ user: 'ann' });
     });
 
@@ -363,3 +364,33 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a site that changes 
     expect(await bob.ask(await startWithLimpet(store), 'me')).toBe('bob');
   });
 });
+
+describe.skipIf(!hasProgram('redis-server') || !hasProgram('memcached'))(
+  'a restart of a store that two machines share',
+  () => {
+    test.each([
+      { kind: 'memcached', order: ['connect.sid', 'JSESSIONID-last'] },
+      { kind: "the app's own Redis client", order: ['connect.sid', 'JSESSIONID-last'] },
+      { kind: 'a Redis URL', order: ['JSESSIONID-last', 'connect.sid'] },
+    ])('keeps a user signed out who did that at the other machine, with $kind', async ({ kind, order }) => {
+      const server = await forTest(kind === 'memcached' ? startMemcached() : startRedis());
+      const url = kind === 'memcached' ? `memcached://127.0.0.1:${server.port}` : urlOf(server);
+      const store = kind.includes('client') ? writeClientModule(server, 'ioredis', `new library('${url}')`) : url;
+      const [a, b] = [await startWithLimpet(['--store', store]), await startWithLimpet(['--store', store])];
+      async function ask(jar: Map<string, string>, machine: AccountMachine, route: string): Promise<string> {
+        const cookie = [...jar.values()].join('; ');
+        const { body, headers } = await fetchOnce(`${machine.url}/${route}`, { headers: { cookie } });
+        for (const line of headers['set-cookie'] ?? []) jar.set(line.replace(/=.*/, ''), line.replace(/;.*/, ''));
+        return body;
+      }
+      const [ann, bob] = [new Map<string, string>(), new Map<string, string>()];
+      await ask(ann, a, 'in?user=ann');
+      await ask(bob, a, 'in?user=bob');
+      expect([...ann.keys()]).toEqual(order);
+      expect(await ask(ann, b, 'out')).toBe('out');
+      await server.restart();
+      expect([await ask(ann, a, 'me'), await ask(ann, b, 'me')]).toEqual(['nobody', 'nobody']);
+      expect(await ask(bob, a, 'me')).toBe('bob');
+    });
+  },
+);

@@ -202,7 +202,7 @@ function createRequestHandler(worker: WorkerWithStore): AppRequestHandler {
     replayable: parseReplayables(replayable),
     deadlineMs,
     lastProcessCookie: store.engine.doubt
-      ? new LastProcessCookie({ engine: store.engine, cookieName, secureCookie })
+      ? new LastProcessCookie({ engine: store.engine, cookieName, secureCookie, isFirst: store.isRedisUrl === true })
       : null,
     webSockets,
   });

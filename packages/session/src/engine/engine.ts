@@ -108,7 +108,7 @@ export interface Engine {
   readonly now?: (() => number) | undefined;
   /**
    * Makes the next `open` revalidate the cached session, because the client may have seen another process's change. Absent if no other
-   * process can change it, or if every `open` reads the store. `wasElsewhere`: the client is known to come from another process.
+   * process can change it. `wasElsewhere`: the client is known to come from another process.
    */
   doubt?(id: SessionId, wasElsewhere?: boolean): void;
   /** Generates an id whose primary is this node, or one with the placement of `sibling`. */

@@ -142,12 +142,12 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
         await untilCached(far, id);
         expect(await write(a, id, { n: 2 })).toBe('safe');
         expect(await read(far, id)).toEqual({ n: 1 });
-        far.doubt?.(id);
+        far.doubt(id);
         expect(await read(far, id)).toEqual({ n: 2 });
         // This node's write, based on its cached version, is in flight when another node writes.
         const own = write(far, id, { m: 1 });
         expect(await write(a, id, { n: 3 })).toBe('safe');
-        far.doubt?.(id);
+        far.doubt(id);
         expect(await read(far, id)).toEqual({ n: 3, m: 1 });
         expect(await own).toBe('safe');
       } finally {
@@ -327,7 +327,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       await write(await openAnother(), id, { n: 2 });
       redis.signal('SIGSTOP');
       onTestFinished(() => redis.signal('SIGCONT'));
-      a.doubt?.(id, true);
+      a.doubt(id, true);
       const found = read(a, id);
       expect(await write(a, stayed, { n: 2 })).toBe('safe');
       await sleep(200);

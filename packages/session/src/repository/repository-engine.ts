@@ -84,7 +84,6 @@ export class RepositoryEngine implements Engine {
   readonly #unheld = new MissingSessionCounter();
   #refused = 0;
   readonly #sweep: NodeJS.Timeout;
-  readonly doubt?: (id: SessionId, wasElsewhere?: boolean) => void;
   readonly #loader: Loader;
   /** Requests that wait for a load. One that is closed meanwhile is removed, so that it does not count as running. */
   readonly #opening = new Set<string>();
@@ -132,7 +131,6 @@ export class RepositoryEngine implements Engine {
       missing: (id) => this.#unheld.record(id),
     });
     this.#uses = new ExpiryRefresher(parts);
-    if (client.isTracking) this.doubt = (id, wasElsewhere = false) => this.#doubt(client.nameOf(id), wasElsewhere);
     this.#sweep = setInterval(() => {
       this.#cache.dropOver((session) => this.#isForgotten(session));
       const nowMs = performance.now();
@@ -220,11 +218,6 @@ export class RepositoryEngine implements Engine {
     return session;
   }
 
-  #doubt(name: string, wasElsewhere: boolean): void {
-    this.#outrun(name, wasElsewhere);
-    if (wasElsewhere && this.#options.trouble === 'serve-from-memory') this.#roaming.set(name, performance.now());
-  }
-
   /** Marks all cached sessions as possibly stale. */
   lost(): void {
     this.#epoch += 1;
@@ -248,6 +241,13 @@ export class RepositoryEngine implements Engine {
 
   parse(text: string): SessionId | null {
     return this.#options.parse(text);
+  }
+
+  /** Needed also where every `open` reads the repository: a session whose user was elsewhere may have ended there, and is not restored. */
+  doubt(id: SessionId, wasElsewhere = false): void {
+    const name = this.#client.nameOf(id);
+    this.#outrun(name, wasElsewhere);
+    if (wasElsewhere && this.#options.trouble === 'serve-from-memory') this.#roaming.set(name, performance.now());
   }
 
   open(id: SessionId, request: RequestId, waitMs?: number): SessionHandle | null | Promise<SessionHandle | null> {

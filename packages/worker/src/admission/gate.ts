@@ -10,6 +10,8 @@ import {
   warnFailed,
 } from '@limpet/session';
 import {
+  appendLine,
+  type Injected,
   injectLines,
   isInterim,
   isLimpetStatus,
@@ -95,8 +97,10 @@ export interface GatedRequest extends WorkerRequestContext {
   readonly upgrade?: UpgradeObserver | undefined;
   /** The header lines to add. Called when the head is sent, because the view may have changed since the request arrived. */
   lines(): string;
-  /** The Set-Cookie line among them, or an empty string. */
+  /** The Set-Cookie line to add, or an empty string. */
   cookieLine?(): string;
+  /** Whether that line comes before the app's cookies. */
+  readonly isCookieFirst?: boolean;
 }
 
 /** Told about the response to an upgrade, which has no ServerResponse. */
@@ -227,7 +231,10 @@ export class Gate {
       chunk: Buffer.from(response.buffer, response.byteOffset, response.length),
       encoding: 'latin1',
     };
-    this.respond(joinChunks(injectLines([stored], `${gated.lines()}connection: close\r\n`).chunks), done);
+    this.respond(
+      joinChunks(addLines(gated, [stored], `${gated.lines()}connection: close\r\n`, gated.cookieLine?.()).chunks),
+      done,
+    );
   }
 
   #onWrite(chunks: readonly WriteChunk[], done: WriteCallback): void {
@@ -287,8 +294,10 @@ export class Gate {
   #withhold(gated: GatedRequest, verdict: Verdict, done: WriteCallback): void {
     const release = decideRelease(verdict, this.#headOut || this.#rest !== null);
     this.#cut = true;
-    if (release.kind === 'respond') this.respond(limpetResponse(release.status, gated.lines(), release.verdict), done);
-    else if (release.kind === 'replay') this.replay(gated, release.response, done);
+    if (release.kind === 'respond') {
+      const lines = gated.lines() + (gated.cookieLine?.() ?? '');
+      this.respond(limpetResponse(release.status, lines, release.verdict), done);
+    } else if (release.kind === 'replay') this.replay(gated, release.response, done);
     else {
       this.#socket.destroy();
       done();
@@ -302,9 +311,10 @@ export class Gate {
     }
     const whole = this.#rest === null ? chunks : [{ chunk: this.#rest, encoding: 'latin1' } as const, ...chunks];
     const lines = gated.lines();
-    const injected = injectLines(whole, lines);
-    if (injected.head)
-      this.#bytesBefore = ((this.#socket as CountingSocket)._bytesDispatched ?? 0) + lines.length + this.#headGrowth;
+    const cookie = gated.cookieLine?.() ?? '';
+    const injected = addLines(gated, whole, lines, cookie);
+    const added = lines.length + cookie.length + this.#headGrowth;
+    if (injected.head) this.#bytesBefore = ((this.#socket as CountingSocket)._bytesDispatched ?? 0) + added;
     this.#rest = injected.rest;
     this.#headOut = injected.head;
     const upgrade = injected.head ? gated.upgrade : undefined;
@@ -388,3 +398,9 @@ function reachSafely(
 
 type Writev = (this: Socket, chunks: WriteChunk[], done: WriteCallback) => void;
 const nativeWritev = Socket.prototype._writev as Writev;
+
+/** A head that the app writes by hand in several parts gets the cookie first, because its end is not known yet. */
+function addLines(gated: GatedRequest, chunks: readonly WriteChunk[], lines: string, cookie = ''): Injected {
+  const withCookie = cookie === '' || gated.isCookieFirst ? null : appendLine(chunks, cookie);
+  return withCookie === null ? injectLines(chunks, lines + cookie) : injectLines(withCookie, lines);
+}

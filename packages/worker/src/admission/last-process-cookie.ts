@@ -15,6 +15,8 @@ export interface LastProcessCookieOptions {
   readonly cookieName: string;
   /** Whether the cookie is `Secure`. With `auto` it is if the request came over TLS. */
   readonly secureCookie: boolean | 'auto';
+  /** Whether the cookie comes before the app's. Clients that keep only one cookie of a response depend on the order. */
+  readonly isFirst?: boolean;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
 }
@@ -22,7 +24,8 @@ export interface LastProcessCookieOptions {
 /**
  * A cookie that names the last process to respond to a client: `<process>.<since when, in seconds>`. If it names this process, the client
  * has seen no newer session than the cached one. Otherwise, or without the cookie, the cache is checked against the repository before the
- * app sees the session. The cookie is sent only when it changes.
+ * app sees the session. If it names another process, a session that the repository has lost is not restored, because it may have ended
+ * there. The cookie is sent only when it changes.
  */
 export class LastProcessCookie {
   readonly #options: LastProcessCookieOptions;
@@ -34,6 +37,10 @@ export class LastProcessCookie {
     this.#options = options;
     this.#now = options.now ?? Date.now;
     this.#name = `${options.cookieName}-last`;
+  }
+
+  get isFirst(): boolean {
+    return this.#options.isFirst === true;
   }
 
   /** Call before the session is opened. Returns a function that builds the Set-Cookie line when the response head is sent. */

@@ -110,11 +110,15 @@ class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
   lines(): string {
     const { options, hasSessions, load } = this.#handler;
     const own = internalLines(this.request, options.views.current) + (hasSessions ? '' : noSessionsLine);
-    return own + (load.isBusy(performance.now()) ? busyLine : '') + this.cookieLine();
+    return own + (load.isBusy(performance.now()) ? busyLine : '');
   }
 
   cookieLine(): string {
     return this.#cookieLine?.() ?? '';
+  }
+
+  get isCookieFirst(): boolean {
+    return this.#handler.options.lastProcessCookie?.isFirst === true;
   }
 
   isGone(): boolean {
@@ -160,7 +164,7 @@ class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
     const res = this.response;
     this.#decide();
     if (res === null) {
-      this.#gate.respond(limpetResponse(status, this.lines(), verdict));
+      this.#gate.respond(limpetResponse(status, this.lines() + this.cookieLine(), verdict));
       return;
     }
     if (verdict) res.setHeader('limpet-verdict', verdict);

@@ -90,6 +90,12 @@ export function injectLines(chunks: readonly WriteChunk[], lines: string): Injec
   return { chunks: out, head: false, rest: null };
 }
 
+/** Inserts `line` as the last one of the final head. Null if the first chunk does not hold that whole head. */
+export function appendLine([first, ...rest]: readonly WriteChunk[], line: string): readonly WriteChunk[] | null {
+  const end = first?.chunk.indexOf(crlf + crlf, skipInterim(first)) ?? -1;
+  return first === undefined || end < 0 ? null : [...splice(first, end + crlf.length, line), ...rest];
+}
+
 const cacheLine = new RegExp(`^(?:cache-control|${sharedCacheHeaders.join('|')}):`, 'i');
 
 const anyCookie = /set-cookie: /i;

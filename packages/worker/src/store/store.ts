@@ -42,6 +42,8 @@ export interface WorkerStore {
   endAll(attribute: string, value: Encoded): Promise<number>;
   /** The engine, if it is a repository's. */
   readonly repository?: RepositoryEngine;
+  /** The repository is a Redis that `--store` names by its URL. */
+  readonly isRedisUrl?: boolean;
   stats(): Pick<Stats, 'primary' | 'buddy' | 'unadopted' | 'bytes' | 'unheld' | 'isCutOff'> & {
     readonly log?: LogStats;
     readonly work: WorkerCounters;
@@ -235,6 +237,7 @@ async function openRepositoryStore(
     engine,
     endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
     repository: engine,
+    isRedisUrl: repository.place.kind === 'redis',
     stats: () => ({
       ...noStats,
       primary: engine.counts.sessions,
