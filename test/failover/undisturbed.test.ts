@@ -1,10 +1,6 @@
-import { once } from 'node:events';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { attempt } from '@limpet/core';
-import { listenFd, platform, readOpenFilesMax } from '@limpet/transport';
+import { readOpenFilesMax } from '@limpet/transport';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
@@ -33,26 +29,4 @@ test("measures a failover without a request to the app's server, and has room fo
   await waitUntil(isMeasured, { what: 'the time until users are served again' });
   const { stdout } = await runLimpet(['curl', 'n1', '/', '--run-dir', cluster.runDir]);
   expect(stdout.trim()).toBe('1');
-});
-
-/** How many descriptors of the public port this balancer's event loop polls (proc_pid_fdinfo(5)). */
-function countPolled(pid: number): number {
-  const inode = statSync(`/proc/${pid}/fd/${listenFd}`).ino.toString(16);
-  const read = (fd: string): string => attempt(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'latin1'), '');
-  const lines = readdirSync(`/proc/${pid}/fdinfo`).flatMap((fd) => read(fd).split('\n'));
-  return lines.filter((line) => line.startsWith('tfd:') && line.includes(` ino:${inode} `)).length;
-}
-
-test('a balancer accepts the connections that have waited during a stall on four descriptors, and serves them all', async () => {
-  const folder = temporaryFolder();
-  writeFileSync(join(folder, 'app.cjs'), app);
-  const cluster = await startCluster({ nodes: 1, folder, app: join(folder, 'app.cjs') });
-  const pid = Number((await cluster.settled()).balancers[0]?.pid);
-  process.kill(pid, 'SIGSTOP');
-  const clients = Array.from({ length: 20 }, () => connect(Number(new URL(cluster.url).port), '127.0.0.1'));
-  await Promise.all(clients.map((client) => once(client, 'connect')));
-  for (const client of clients) client.write('GET / HTTP/1.1\r\nhost: shop\r\nconnection: close\r\n\r\n');
-  process.kill(pid, 'SIGCONT');
-  for (const response of await Promise.all(clients.map(text))) expect(response).toMatch(/^HTTP\/1.1 200 /);
-  if (platform.hasProc) expect(countPolled(pid)).toBe(4);
 });

@@ -12,7 +12,6 @@ import {
 } from '@limpet/core';
 import {
   every,
-  findDuplicateFds,
   InputTimeout,
   listenFd,
   lowerHelperPriority,
@@ -290,7 +289,9 @@ export class Balancer {
         this.#onWelcome(message as Welcome);
         return;
       case 'spawn':
-        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, (response) => this.#report(response));
+        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, this.#listener?.servers ?? [], (response) =>
+          this.#report(response),
+        );
         return;
       case 'views':
         this.#cluster.onMessage(message);
@@ -470,7 +471,7 @@ export function startBalancer(
     name,
     incarnation,
     sockets,
-    listen: { fd: listenFd, duplicates: findDuplicateFds() },
+    listen: { fd: listenFd },
     redirect: { fd: redirectFd },
     log,
     onEnd,

@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
+import type { Server, Socket } from 'node:net';
 import { assertStarter, type FromSupervisor, type ToSupervisor } from '@limpet/core';
-import { listenFd, planDescriptors, redirectFd } from '@limpet/transport';
+import { listenFd, planDescriptors, redirectFd, restoreNonBlocking, type SocketHandle } from '@limpet/transport';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
 export interface BalancerIdentity {
@@ -36,11 +37,12 @@ function parseJson(text: string): unknown {
 
 /**
  * Starts a process that inherits this one's listening sockets, for a supervisor that did not bind the port. The child is detached and has
- * no pipes, so it outlives this process; if it ends first, it is reaped here.
+ * no pipes, so it outlives this process; if it ends first, it is reaped here. `ports`: what this process has opened on those sockets.
  */
 export function spawnSibling(
   { sequence, program }: FromSupervisor & { readonly kind: 'spawn' },
   hasRedirect: boolean,
+  ports: readonly ((Server | Socket) & { readonly _handle?: SocketHandle | null })[],
   report: (message: ToSupervisor) => void,
 ): void {
   const failed = (error: unknown): void => {
@@ -63,6 +65,7 @@ export function spawnSibling(
   } catch (error) {
     failed(error);
   } finally {
+    for (const port of ports) restoreNonBlocking(port._handle);
     if (log !== null) closeSync(log);
   }
 }

@@ -1,5 +1,6 @@
+import { Socket } from 'node:net';
 import type { Welcome } from '@limpet/config';
-import { SupervisorLink } from '@limpet/transport';
+import { listenFd, redirectFd, SupervisorLink } from '@limpet/transport';
 import { type BalancerIdentity, spawnSibling } from './launch.ts';
 
 /**
@@ -11,6 +12,7 @@ export class PortHolder {
   readonly #onEnd: (code: number) => void;
 
   constructor(run: BalancerIdentity, onEnd: (code: number) => void) {
+    const ports = [openPort(listenFd)];
     let hasRedirect = false;
     this.#onEnd = onEnd;
     this.#link = new SupervisorLink({
@@ -18,8 +20,12 @@ export class PortHolder {
       seen: () => null,
       onMessage: (message) => {
         if (message.kind === 'stop') this.end();
-        else if (message.kind === 'spawn') spawnSibling(message, hasRedirect, (reply) => void this.#link.send(reply));
-        else if (message.kind === 'welcome') hasRedirect = (message as Welcome).redirect !== undefined;
+        else if (message.kind === 'spawn')
+          spawnSibling(message, hasRedirect, ports, (reply) => void this.#link.send(reply));
+        else if (message.kind === 'welcome' && !hasRedirect && (message as Welcome).redirect !== undefined) {
+          hasRedirect = true;
+          ports.push(openPort(redirectFd));
+        }
       },
       onOrphaned: () => this.end(),
       warn: () => {},
@@ -31,3 +37,6 @@ export class PortHolder {
     this.#onEnd(0);
   }
 }
+
+/** Opens a listening socket without accepting on it. That also makes it non-blocking, which the process that started this one may not have done. */
+const openPort = (fd: number): Socket => new Socket({ fd, readable: false, writable: false });

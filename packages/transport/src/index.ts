@@ -8,10 +8,11 @@ export { SupervisorLink, type SupervisorMessage, welcomeMs } from './link/superv
 export { clockZeroNow, clusterClock, machineMs } from './process/cluster-clock.ts';
 export {
   closeHighDescriptor,
-  findDuplicateFds,
   listenFd,
   planDescriptors,
   redirectFd,
+  restoreNonBlocking,
+  type SocketHandle,
 } from './process/descriptor-table.ts';
 export { spareUnsentResponses } from './process/idle-connections.ts';
 export { afterInput, InputTimeout } from './process/input-timeout.ts';

@@ -21,8 +21,6 @@ import { planTimeouts, type Shortage, SlowClients } from './slow-clients.ts';
 
 export interface ListenTarget extends ListenOptions {
   readonly fd?: number;
-  /** Further descriptors of the same socket. */
-  readonly duplicates?: readonly number[];
 }
 
 /**
@@ -44,8 +42,6 @@ export class HttpListener {
   /** Shared by both ports, because the limits apply to the process. */
   readonly #connections = new ConnectionCounter();
   #timer: InputTimeout | null = null;
-  /** They accept connections for the public port. */
-  #duplicates: Server[] = [];
 
   /** `proxyWaiting` limits the connections whose PROXY header is pending, on both ports. */
   constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Semaphore, onError: (error: Error) => void) {
@@ -60,7 +56,7 @@ export class HttpListener {
     if (tls?.hasHttp2) this.#http2 = new Http2Listener(context, this.#queues);
     if (tls !== null) guardHandshakes(this.#server, this.#http2);
     if (this.#server instanceof TlsServer) closeOnTlsError(this.#server);
-    for (const server of this.#servers) acceptProxyProtocol(server, context, proxyWaiting);
+    for (const server of this.servers) acceptProxyProtocol(server, context, proxyWaiting);
   }
 
   #prepare(server: Http1Server, onError: (error: Error) => void): Http1Server {
@@ -78,7 +74,7 @@ export class HttpListener {
     return server;
   }
 
-  get #servers(): readonly Http1Server[] {
+  get servers(): readonly Http1Server[] {
     return this.#redirect === null ? [this.#server] : [this.#server, this.#redirect];
   }
 
@@ -97,16 +93,11 @@ export class HttpListener {
     if (this.#server instanceof TlsServer) this.#tls?.watchFiles(this.#server);
     const server = this.#redirect;
     this.#server.listen(options, backlog, server === null ? done : () => server.listen(redirect, backlog, done));
-    this.#duplicates = options.duplicates?.map((fd) => acceptAlsoOn(fd, this.#server)) ?? [];
-  }
-
-  #closeDuplicates(): void {
-    for (const duplicate of this.#duplicates.splice(0)) duplicate.close();
   }
 
   /** Changed sizes apply to new connections, changed timeouts to all. */
   applySettings({ clientLimits, keepAliveMs }: BalancerSettings): void {
-    for (const server of this.#servers) {
+    for (const server of this.servers) {
       applyLimits(server, clientLimits);
       setKeepAliveTimeout(server, keepAliveMs);
     }
@@ -122,11 +113,8 @@ export class HttpListener {
    * their connections have closed, also those that still await a PROXY header.
    */
   refuseNew(onEmpty: () => void): void {
-    void Promise.all(this.#servers.map((server) => new Promise((closed) => server.once('close', closed)))).then(
-      onEmpty,
-    );
-    this.#closeDuplicates();
-    closePorts(this.#servers, () => {
+    void Promise.all(this.servers.map((server) => new Promise((closed) => server.once('close', closed)))).then(onEmpty);
+    closePorts(this.servers, () => {
       this.#fast.refuseNew();
       this.#http2?.drain();
     });
@@ -153,7 +141,7 @@ export class HttpListener {
 
   /** HTTP/1 connections stay while any response is unsent. A request that arrives meanwhile is served with `Connection: close`. */
   closeIdle(): void {
-    for (const server of this.#servers) server.closeIdleConnections();
+    for (const server of this.servers) server.closeIdleConnections();
     if (!this.#hasUnsent()) this.#fast.closeIdle();
     this.#http2?.close();
   }
@@ -162,8 +150,7 @@ export class HttpListener {
   close(): void {
     this.#timer?.clear();
     this.#tls?.end();
-    this.#closeDuplicates();
-    for (const server of this.#servers) {
+    for (const server of this.servers) {
       server.close();
       server.closeAllConnections();
     }
@@ -203,19 +190,6 @@ export class HttpListener {
       checkEveryMs(firstByteMs, bodyGraceMs, writeStallMs || stallMs),
     ).unref();
   }
-}
-
-/** Node calls `onconnection` for each connection that it has accepted. The handle is null if the server could not listen. */
-type ServerWithHandle = Server & { readonly _handle?: { onconnection(...args: unknown[]): void } | null };
-
-/**
- * Node accepts one connection from each descriptor in a turn of its event loop, and the turns of a busy balancer are long. So new clients
- * would wait while connected ones are served. The connections go to the server's own handle, which applies its options and counts them.
- */
-function acceptAlsoOn(fd: number, server: ServerWithHandle): Server {
-  const duplicate: ServerWithHandle = new Server().listen({ fd }, backlog);
-  if (duplicate._handle) duplicate._handle.onconnection = (...args) => server._handle?.onconnection(...args);
-  return duplicate.on('error', (error) => server.emit('error', error));
 }
 
 /** After the TLS handshake, passes each connection to the negotiated HTTP version, unless its client has reset it. */

@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import net from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import { attempt, LimpetError } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { platform, restoreNonBlocking, type SocketHandle } from '@limpet/transport';
 
 /** A port that the supervisor binds and the balancers accept on. */
 export interface BoundPort {
@@ -10,11 +10,13 @@ export interface BoundPort {
   readonly fd: number;
   readonly address: string;
   readonly port: number;
+  /** Call after each spawn that has passed `fd` on. */
+  restoreNonBlocking(): void;
   close(): void;
 }
 
 /** The part of Node's internal TCP handle that is used. */
-interface TcpHandle {
+interface TcpHandle extends SocketHandle {
   readonly fd: number;
   /** Absent for a Unix socket. */
   getsockname?(out: { address?: string; port?: number }): number;
@@ -96,7 +98,13 @@ function openPort(where: Parameters<CreateServerHandle>, refuse: (why: string) =
     if (open) handle.close();
     open = false;
   };
-  return { fd: handle.fd, address: bound.address ?? '', port: bound.port, close };
+  return {
+    fd: handle.fd,
+    address: bound.address ?? '',
+    port: bound.port,
+    restoreNonBlocking: () => restoreNonBlocking(handle),
+    close,
+  };
 }
 
 /** The balancers' ports: the public one, and the optional one that redirects to HTTPS. */
@@ -109,6 +117,8 @@ export interface BoundPorts {
   readonly ports: Ports;
   /** The descriptors, in the order in which they are inherited. */
   readonly fds: readonly number[];
+  /** Call after each spawn that has passed them on. */
+  restoreNonBlocking(): void;
   close(): void;
 }
 
@@ -129,7 +139,14 @@ export async function bindPorts(
     throw error;
   }
   const [first, second] = bound.map(({ port }) => port);
-  return { ports: { clients: first ?? clients, redirect: second ?? null }, fds: bound.map(({ fd }) => fd), close };
+  return {
+    ports: { clients: first ?? clients, redirect: second ?? null },
+    fds: bound.map(({ fd }) => fd),
+    restoreNonBlocking() {
+      for (const port of bound) port.restoreNonBlocking();
+    },
+    close,
+  };
 }
 
 async function resolveHost(host: string, port: number): Promise<{ address: string; family: number }> {

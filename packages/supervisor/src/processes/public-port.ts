@@ -71,7 +71,11 @@ export class PublicPort {
 
   async #start(spec: LaunchSpec): Promise<SpawnResult> {
     const started = this.#listeners === null ? await this.#startElsewhere(spec) : null;
-    return started ?? RunningChild.launch(this.#environment, spec, (this.#listeners ?? (await this.#bind())).fds);
+    if (started !== null) return started;
+    const listeners = this.#listeners ?? (await this.#bind());
+    const launched = RunningChild.launch(this.#environment, spec, listeners.fds);
+    listeners.restoreNonBlocking();
+    return launched;
   }
 
   /** Binds the port again when no process has the socket any more. Concurrent starts share the result. */

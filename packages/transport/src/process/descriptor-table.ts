@@ -1,4 +1,4 @@
-import { closeSync, fstatSync } from 'node:fs';
+import { closeSync } from 'node:fs';
 import { attempt } from '@limpet/core';
 import { readOpenFilesMax } from './resources.ts';
 
@@ -23,23 +23,28 @@ function findHighDescriptor(): number | null {
 export const listenFd = 3;
 /** The listening socket for the redirect from plain HTTP, if configured. */
 export const redirectFd = 4;
-/** Duplicates of `listenFd`. A balancer accepts on each of them, and Node has no `dup` with which it could make them itself. */
-const duplicateFds = [5, 6, 7];
 
 type Descriptor = 'ignore' | number;
 
 /** The `stdio` of a process of the cluster, with the listening sockets if it gets any. It calls `closeHighDescriptor` when it starts. */
-export function planDescriptors(logFd: number, [port, redirect]: readonly number[]): Descriptor[] {
-  const used: Descriptor[] = ['ignore', logFd, logFd];
-  if (port !== undefined) used.push(port, redirect ?? 'ignore', ...duplicateFds.map(() => port));
+export function planDescriptors(logFd: number, ports: readonly number[]): Descriptor[] {
+  const used: Descriptor[] = ['ignore', logFd, logFd, ...ports];
   const high = findHighDescriptor();
   return high === null ? used : [...used, ...Array<'ignore'>(high - used.length).fill('ignore'), logFd];
 }
 
-/** The duplicates of `listenFd`. A process that an earlier release has started has none, and Node's own files have those numbers. */
-export function findDuplicateFds(): readonly number[] {
-  const isPort = (fd: number): boolean => fstatSync(fd).isSocket() && fstatSync(fd).ino === fstatSync(listenFd).ino;
-  return attempt(() => duplicateFds.every(isPort), false) ? duplicateFds : [];
+/** The part of Node's handle of a socket that `restoreNonBlocking` uses. */
+export interface SocketHandle {
+  setBlocking?(isBlocking: boolean): number;
+}
+
+/**
+ * Call right after a spawn that has passed a listening socket on. Where libuv uses posix_spawn, as on macOS, it has made the socket blocking
+ * for all processes that share it (`uv__spawn_set_posix_spawn_file_actions`), and a balancer could hang in `accept`. In a Node without
+ * `setBlocking`, the socket stays so until the new process opens it.
+ */
+export function restoreNonBlocking(handle: SocketHandle | null | undefined): void {
+  handle?.setBlocking?.(false);
 }
 
 /** The table keeps its size. A process that an earlier release has started has no such descriptor. */
