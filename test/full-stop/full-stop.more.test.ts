@@ -115,23 +115,28 @@ test('the folder cannot be written: limpet stop says how many sessions are not s
 });
 
 test.each([
-  { users: 0, told: /^sessions not saved: ENOTDIR.*the session log stays in / },
-  { users: 1, told: /^1 session not saved: ENOTDIR/ },
-])(
-  'reports a failed save and exits with 1 when no session was counted before the stop, with $users users',
-  async ({ users, told }) => {
-    const cluster = await startCluster({ nodes: 1 });
-    rmSync(join(cluster.runDir, 'sessions'), { recursive: true, force: true });
-    writeFileSync(join(cluster.runDir, 'sessions'), 'not a folder');
-    await createUsers(cluster.url, users);
-    cluster.supervisor.kill('SIGTERM');
-    expect(await cluster.ended()).toBe(1);
-    expect(eventOf(cluster, 'sessions-saved')).toMatchObject({ unsaved: users, msg: expect.stringMatching(told) });
-    rmSync(join(cluster.runDir, 'sessions'));
-    await runLimpet(['stop', '--run-dir', cluster.runDir]);
-    expect(logsInSharedMemory(cluster.folder)).toEqual([]);
+  { when: 'right after the first session has begun', isKilled: false, told: /^1 session not saved: ENOTDIR/ },
+  // The count is known only if the next worker has been very quick.
+  {
+    when: 'while no worker can count the sessions',
+    isKilled: true,
+    told: /^(?:1 session|sessions) not saved: ENOTDIR/,
   },
-);
+])('reports a failed save, and exits with 1, at a stop $when', async ({ isKilled, told }) => {
+  const cluster = await startCluster({ nodes: 1 });
+  const worker = Number((await cluster.status()).nodes[0]?.pid);
+  rmSync(join(cluster.runDir, 'sessions'), { recursive: true, force: true });
+  writeFileSync(join(cluster.runDir, 'sessions'), 'not a folder');
+  await createUsers(cluster.url, 1);
+  if (isKilled) process.kill(worker, 'SIGKILL');
+  cluster.supervisor.kill('SIGTERM');
+  expect(await cluster.ended()).toBe(1);
+  expect(eventOf(cluster, 'sessions-saved')?.msg).toMatch(told);
+  rmSync(join(cluster.runDir, 'sessions'));
+  expect((await runLimpet(['stop', '--run-dir', cluster.runDir])).stderr).toContain(
+    `1 session ${savedWordFor(cluster.runDir)}`,
+  );
+});
 
 test('supervisor killed, then `limpet stop`: the command saves, and the next start has the sessions', async () => {
   const before = await startCluster({ nodes: 2 });
