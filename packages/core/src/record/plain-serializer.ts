@@ -1,7 +1,7 @@
 import { portableVersion } from './v8-format.ts';
 
-/** A larger value is left to V8, which copies long strings faster. */
-const bytesMax = 8 * 1024;
+/** By default a larger value is left to V8, which copies long strings faster. */
+const bytesMaxDefault = 8 * 1024;
 const depthMax = 64;
 
 /** As in V8's `value-serializer.cc`. */
@@ -37,19 +37,23 @@ export interface NodeTypes {
 }
 
 /**
- * Writes small values in the format of `v8.serialize`: primitives, plain objects, arrays, maps, dates and bytes. V8's serializer takes 8 KiB
+ * Writes values in the format of `v8.serialize`: primitives, plain objects, arrays, maps, dates and bytes. V8's serializer takes 8 KiB
  * from malloc for each value with an object, and frees them only at a garbage collection. Thousands pile up until then, and malloc keeps
  * their memory for good. The bytes are those that V8 writes for a value that it has read before.
  */
 export class PlainSerializer {
   readonly #node: NodeTypes;
-  readonly #bytes = new Uint8Array(bytesMax);
-  readonly #view = new DataView(this.#bytes.buffer);
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  readonly #bytesMax: number;
   #at = 0;
   #isWriting = false;
 
-  constructor(node: NodeTypes) {
+  constructor(node: NodeTypes, bytesMax = bytesMaxDefault) {
     this.#node = node;
+    this.#bytes = new Uint8Array(bytesMax);
+    this.#view = new DataView(this.#bytes.buffer);
+    this.#bytesMax = bytesMax;
   }
 
   /** The result is valid until the next call. Null if the value has to be left to V8. */
@@ -61,7 +65,7 @@ export class PlainSerializer {
     try {
       this.#byte(tag.version);
       this.#byte(portableVersion);
-      return this.#value(value, new Map(), 0) && this.#at <= bytesMax ? this.#bytes.subarray(0, this.#at) : null;
+      return this.#value(value, new Map(), 0) && this.#at <= this.#bytesMax ? this.#bytes.subarray(0, this.#at) : null;
     } catch {
       // V8 either writes the value, or throws the error that the caller expects.
       return null;
@@ -72,7 +76,7 @@ export class PlainSerializer {
 
   /** `ids` has the objects that are written already. */
   #value(value: unknown, ids: Map<object, number>, depth: number): boolean {
-    if (this.#at > bytesMax) return false;
+    if (this.#at > this.#bytesMax) return false;
     if (typeof value === 'string') return this.#text(value);
     if (typeof value === 'number') this.#number(value);
     else if (typeof value === 'boolean') this.#byte(value ? tag.true : tag.false);
@@ -102,7 +106,7 @@ export class PlainSerializer {
   /** V8 reads every array as one that may have holes, and writes such an array with its indexes. */
   #array(array: readonly unknown[], ids: Map<object, number>, depth: number): boolean {
     const { length } = array;
-    if (length > bytesMax) return false;
+    if (length > this.#bytesMax) return false;
     this.#tagged(tag.beginSparseArray, length);
     const keys = Object.keys(array);
     // One with holes or with named properties is left to V8.
@@ -147,7 +151,7 @@ export class PlainSerializer {
   #hostObject(kind: number, bytes: Uint8Array): boolean {
     this.#tagged(tag.hostObject, kind);
     this.#varint(bytes.length);
-    if (this.#at + bytes.length > bytesMax) return false;
+    if (this.#at + bytes.length > this.#bytesMax) return false;
     this.#bytes.set(bytes, this.#at);
     this.#at += bytes.length;
     return true;
@@ -155,7 +159,7 @@ export class PlainSerializer {
 
   #text(text: string): boolean {
     const [begin, { length }] = [this.#at, text];
-    if (begin + length > bytesMax) return false;
+    if (begin + length > this.#bytesMax) return false;
     this.#tagged(tag.latin1, length);
     let allBits = 0;
     for (let index = 0; index < length; index += 1) {
@@ -191,7 +195,7 @@ export class PlainSerializer {
 
   /** NaN has many bit patterns, and V8 reads them all as one. */
   #double(value: number): void {
-    if (this.#at + 8 <= bytesMax) this.#view.setFloat64(this.#at, Number.isNaN(value) ? Number.NaN : value, true);
+    if (this.#at + 8 <= this.#bytesMax) this.#view.setFloat64(this.#at, Number.isNaN(value) ? Number.NaN : value, true);
     this.#at += 8;
   }
 
@@ -210,7 +214,7 @@ export class PlainSerializer {
 
   /** Beyond the end it only counts. */
   #byte(value: number): void {
-    if (this.#at < bytesMax) this.#bytes[this.#at] = value;
+    if (this.#at < this.#bytesMax) this.#bytes[this.#at] = value;
     this.#at += 1;
   }
 }

@@ -10,21 +10,26 @@ import {
   PlainSerializer,
   type SessionId,
   type SessionLimits,
+  sessionLimitsDefault,
   shortHash,
   type WarningCode,
 } from '@limpet/core';
 import type { SessionHandle } from '../engine/engine.ts';
 import { datePrototype, intoOwnRealm, isFakeDate } from './realm.ts';
+import { isTree } from './tree.ts';
 
-const plain = new PlainSerializer({ isProxy: types.isProxy, bufferPrototype: Buffer.prototype });
+const nodeTypes = { isProxy: types.isProxy, bufferPrototype: Buffer.prototype };
+const plain = new PlainSerializer(nodeTypes);
+/** Takes a tree of any usual size, because V8 would have to encode it, decode it and encode it again to be canonical. */
+const plainForTrees = new PlainSerializer(nodeTypes, sessionLimitsDefault.bytesMax);
 
 /** `v8.serialize` in the format that every supported Node reads. Use it for everything that leaves the process. */
 export const serialize = (value: unknown): Buffer => serializePlain(value) ?? serializeByV8(value);
 
 const serializeByV8 = (value: unknown): Buffer => labelPortable(serializeNative(value));
 
-function serializePlain(value: unknown): Buffer | null {
-  const bytes = plain.serialize(value);
+function serializePlain(value: unknown, serializer = plain): Buffer | null {
+  const bytes = serializer.serialize(value);
   if (bytes === null) return null;
   // Not from Node's pool, because a value that lives for hours would keep a whole block of it.
   const copy = Buffer.alloc(bytes.length);
@@ -341,9 +346,14 @@ export function assertCopyable(attribute: string, value: unknown): number {
 
 /** The bytes of one attribute's value. Throws LIMPET_NOT_COPYABLE with the path of what cannot be copied. */
 export function encode(attribute: string, value: unknown): Encoded {
+  if (isTree(value)) return encodeTree(attribute, value);
   assertCopyable(attribute, value);
   return encodeWith(toCanonicalBytes, attribute, value);
 }
+
+/** `encode` for a value that `isTree` has just accepted. */
+export const encodeTree = (attribute: string, tree: object): Encoded =>
+  serializePlain(tree, plainForTrees) ?? encodeWith(toCanonicalBytes, attribute, tree);
 
 const toBytes = (value: unknown): Encoded => encodePrimitive(value) ?? serialize(value);
 

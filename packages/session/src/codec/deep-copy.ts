@@ -1,7 +1,6 @@
 import { types } from 'node:util';
 import { decode, encodeChecked } from './codec.ts';
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+import { isObject } from './tree.ts';
 
 /**
  * A deep copy of an attribute's value that can be written back in place, so that other requests' references to the original objects stay

@@ -10,9 +10,17 @@ export function asJson(attribute: string, value: unknown): unknown {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value;
   // JSON has no -0, which the sum turns into 0.
   if (Number.isFinite(value)) return (value as number) + 0;
+  return (JSON.parse(stringifyAs(attribute, value)) as Record<string, unknown>)[attribute];
+}
+
+/** The text of what `asJson` returns for an object, or undefined if JSON leaves it out. Throws as `asJson` does. */
+export const jsonTextOf = (attribute: string, value: object): string | undefined =>
+  stringifyAs(attribute, value).slice(`{${JSON.stringify(attribute)}:`.length, -1) || undefined;
+
+function stringifyAs(attribute: string, value: unknown): string {
   try {
     // In an object, because `toJSON` is passed the name of its property.
-    return (JSON.parse(JSON.stringify({ [attribute]: value })) as Record<string, unknown>)[attribute];
+    return JSON.stringify({ [attribute]: value });
   } catch (cause) {
     const why = cause instanceof Error ? cause.message.split('\n', 1)[0] : 'it throws';
     throw new LimpetError('LIMPET_NOT_COPYABLE', { path: attribute, what: `a value without JSON (${why})` }, cause);

@@ -12,12 +12,14 @@ import {
   assertCopyable,
   assertSessionFits,
   canonicalize,
-  decode,
   encodeChecked,
+  encodeTree,
   isSameEncoding,
   type SizeLimits,
   watchSize,
 } from '../codec/codec.ts';
+import { readAttribute, replaceOriginal } from '../codec/originals.ts';
+import { isObject, isTree, Snapshot } from '../codec/tree.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 import {
   idleTimeoutAfterChange,
@@ -122,10 +124,10 @@ interface AttributeSlot {
   isPresent: boolean;
   /** The committed bytes that `value` was decoded from or last committed as. Undefined for a new attribute. */
   base: Encoded | undefined;
-  /** The encoding of the unchanged `value`. It can differ from `base`, which is canonicalized. */
-  own: Encoded | undefined;
-  /** The encoding that was collected last. It becomes `own` when the commit succeeds. */
-  candidate: Encoded | undefined;
+  /** What the unchanged `value` is compared with: its snapshot if it is a tree, or else its encoding before `canonicalize`. */
+  own: Snapshot | Encoded | undefined;
+  /** The same for the change that was collected last. It becomes `own` when the commit succeeds. */
+  candidate: Snapshot | Encoded | undefined;
   /** Assigned or deleted since the last commit. */
   isDirty: boolean;
 }
@@ -136,11 +138,27 @@ function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
   slot.isDirty = true;
 }
 
+/** Null if the value is as `own` has it. Otherwise its canonical bytes, and its new `own`. Throws LIMPET_NOT_COPYABLE. */
+function encodeIfChanged(
+  name: string,
+  { value, own }: AttributeSlot,
+): { bytes: Encoded; own: Snapshot | Encoded } | null {
+  let encoded: Encoded | undefined;
+  if (own instanceof Snapshot) {
+    if (own.matches(value)) return null;
+  } else if (own !== undefined) {
+    encoded = encodeChecked(name, value);
+    if (isSameEncoding(encoded, own)) return null;
+  }
+  if (isTree(value)) return { bytes: encodeTree(name, value), own: new Snapshot(value) };
+  encoded ??= encodeChecked(name, value);
+  assertCopyable(name, value);
+  return { bytes: canonicalize(encoded), own: encoded };
+}
+
 export const noChange: CollectedChanges = { change: { set: new Map(), remove: [] }, carries: [] };
 
 export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /**
  * The decoded values of one session, shared by its running requests. Each sees the others' changes at once, but no response shows a change
@@ -286,6 +304,7 @@ export class SharedAttributes {
       this.#markPublished(name, carries);
       const slot = this.#slots.get(name);
       if (slot === undefined) continue;
+      if (slot.base !== bytes) replaceOriginal(slot.base, slot.candidate instanceof Snapshot ? bytes : null);
       slot.base = bytes;
       slot.own = slot.candidate ?? bytes;
       slot.isDirty = false;
@@ -324,7 +343,7 @@ export class SharedAttributes {
   assertCopyable(accesses: AccessTracker): void {
     for (const { name, isReferenced } of accesses.seen.values()) {
       const slot = isReferenced ? this.#slots.get(name) : undefined;
-      if (!slot?.isPresent) continue;
+      if (!slot?.isPresent || (slot.own instanceof Snapshot && slot.own.provesCopyable(slot.value))) continue;
       try {
         assertCopyable(name, slot.value);
       } catch (error) {
@@ -421,11 +440,12 @@ export class SharedAttributes {
       this.#slots.delete(name);
       return undefined;
     }
+    const { value, snapshot } = readAttribute(committed);
     const fresh: AttributeSlot = {
-      value: decode(committed),
+      value,
       isPresent: true,
       base: committed,
-      own: committed,
+      own: snapshot ?? committed,
       candidate: undefined,
       isDirty: false,
     };
@@ -466,16 +486,10 @@ export class SharedAttributes {
    */
   #changed(name: string, slot: AttributeSlot): Encoded | null {
     try {
-      const own = encodeChecked(name, slot.value);
-      if (slot.own !== undefined && isSameEncoding(own, slot.own)) {
-        slot.isDirty = false;
-        return null;
-      }
-      assertCopyable(name, slot.value);
-      const bytes = canonicalize(own);
-      slot.candidate = own;
-      if (slot.base === undefined || !isSameEncoding(bytes, slot.base)) return bytes;
-      slot.own = own;
+      const found = encodeIfChanged(name, slot);
+      slot.candidate = found?.own ?? slot.own;
+      if (found !== null && (slot.base === undefined || !isSameEncoding(found.bytes, slot.base))) return found.bytes;
+      slot.own = slot.candidate;
       slot.isDirty = false;
       return null;
     } catch (error) {

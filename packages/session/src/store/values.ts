@@ -1,6 +1,8 @@
 import type { Encoded } from '@limpet/core';
 import { decode, decodePrimitive, encode, isSameEncoding, notPrimitive } from '../codec/codec.ts';
-import { asCopyable, asJson } from '../codec/storable.ts';
+import { readAttribute, readCopy, replaceOriginal } from '../codec/originals.ts';
+import { asCopyable, asJson, jsonTextOf } from '../codec/storable.ts';
+import { isObject, type Snapshot } from '../codec/tree.ts';
 
 /** An attribute as a caller has read or written it last. */
 export interface Cell {
@@ -11,6 +13,8 @@ export interface Cell {
   readonly text?: string;
   /** `bytes` hold only the JSON of a class instance or a function in `value`. */
   readonly isConverted?: boolean;
+  /** How a tree was when it was read from these bytes. It says nothing once the cell has other `bytes`. */
+  readonly read?: { readonly bytes: Encoded; readonly snapshot: Snapshot | null };
 }
 
 /** How a store keeps the app's values. */
@@ -34,18 +38,9 @@ export function decodeOnce<Result>(bytes: Encoded & { [decoded]?: Result }, read
 }
 
 const jsonCell = (bytes: Encoded, value: unknown): Cell =>
-  typeof value === 'object' && value !== null ? { bytes, value: null, text: JSON.stringify(value) } : { bytes, value };
+  isObject(value) ? { bytes, value: null, text: JSON.stringify(value) } : { bytes, value };
 
 const decodeJson = (bytes: Encoded): Cell => jsonCell(bytes, decode(bytes));
-
-function hasText(value: unknown, text: string): boolean {
-  try {
-    return JSON.stringify(value) === text;
-  } catch {
-    // `asJson` names the cause.
-    return false;
-  }
-}
 
 /** Each reader gets what `JSON.parse` makes of the value's JSON. */
 export const jsonValues: ValueFormat = {
@@ -53,28 +48,42 @@ export const jsonValues: ValueFormat = {
     const value = decodePrimitive(bytes);
     return value === notPrimitive ? decodeOnce(bytes, decodeJson) : { bytes, value };
   },
-  show: ({ value, text }) => (text === undefined ? value : JSON.parse(text)),
+  show(cell) {
+    const { text } = cell;
+    return text === undefined ? cell.value : readCopy(cell, text.length, () => JSON.parse(text));
+  },
   showDate: (date) => date.toJSON(),
   store(name, value, known) {
-    if (known !== undefined && (known.text === undefined ? known.value === value : hasText(value, known.text)))
-      return known;
-    const json = asJson(name, value);
+    const text = isObject(value) ? jsonTextOf(name, value) : undefined;
+    if (known !== undefined && known.text === text && (text !== undefined || known.value === value)) return known;
+    const json = text === undefined ? asJson(name, value) : JSON.parse(text);
     if (json === undefined) return undefined;
     const cell = jsonCell(encode(name, json), json);
-    return known !== undefined && known.value === cell.value && known.text === cell.text ? known : cell;
+    if (known === undefined) return cell;
+    if (known.value === cell.value && known.text === cell.text) return known;
+    if (known.text === undefined || cell.text === undefined) return cell;
+    // It will probably be read again, and that reader need not decode it.
+    replaceOriginal(known, cell);
+    return decodeOnce(cell.bytes, () => cell);
   },
 };
 
 /** Values keep their types, such as Date and Map. */
 export const typedValues: ValueFormat = {
-  cellOf: (bytes) => ({ bytes, value: decode(bytes) }),
+  cellOf(bytes) {
+    const { value, snapshot } = readAttribute(bytes);
+    return { bytes, value, read: { bytes, snapshot } };
+  },
   show: ({ value }) => value,
   showDate: (date) => new Date(date),
   store(name, value, known) {
+    if (known?.read !== undefined && known.read.bytes === known.bytes && known.read.snapshot?.matches(value))
+      return known;
     const copyable = asCopyable(name, value);
     if (copyable === undefined && value !== undefined) return undefined;
     const bytes = encode(name, copyable);
     if (known !== undefined && isSameEncoding(bytes, known.bytes)) return known;
+    replaceOriginal(known?.bytes, null);
     return { bytes, value, isConverted: !Object.is(copyable, value) };
   },
 };

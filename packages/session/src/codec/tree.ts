@@ -1,0 +1,160 @@
+/**
+ * A _tree_ is a value that consists of plain objects, arrays without holes, Dates and primitives, with each object in one place only. Most
+ * attributes are trees. A walk copies or compares one many times faster than V8 decodes or encodes it.
+ */
+import { types } from 'node:util';
+import { datePrototype } from './realm.ts';
+
+/** A deeper value is no tree, so that the walks need no limit of their own. */
+const depthMax = 64;
+
+const RealDate = datePrototype.constructor as DateConstructor;
+const timeOf = (date: object): number => RealDate.prototype.getTime.call(date);
+
+/** V8 drops this call from a `for … in` loop, which it does not do for `Object.hasOwn`. */
+const { hasOwnProperty: hasOwn } = Object.prototype;
+const findGetter: (this: object, key: PropertyKey) => unknown = Reflect.get(Object.prototype, '__lookupGetter__');
+
+type Fields = Record<string, unknown>;
+
+export const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/** Whether the array has every index and no named property. Named properties come last among the keys. */
+function isDense(array: readonly unknown[]): boolean {
+  const keys = Object.keys(array);
+  return keys.length === array.length && (keys.length === 0 || keys[keys.length - 1] === String(keys.length - 1));
+}
+
+const hasSymbols = (object: object): boolean => Object.getOwnPropertySymbols(object).length > 0;
+
+/** Runs no code of the app. The codec accepts every tree. */
+export const isTree = (value: unknown): value is object => isObject(value) && isBranch(value, new Set(), 1);
+
+function isBranch(value: unknown, seen: Set<object>, depth: number): boolean {
+  if (!isObject(value)) return typeof value !== 'function' && typeof value !== 'symbol';
+  if (depth > depthMax || types.isProxy(value) || seen.size === seen.add(value).size) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) {
+    if (prototype !== Array.prototype || !isDense(value)) return false;
+    for (let at = 0; at < value.length; at++)
+      if (findGetter.call(value, at) !== undefined || !isBranch(value[at], seen, depth + 1)) return false;
+    return true;
+  }
+  if (prototype === datePrototype) return types.isDate(value);
+  if (prototype !== Object.prototype || hasSymbols(value)) return false;
+  for (const key in value) {
+    if (!hasOwn.call(value, key)) continue;
+    if (findGetter.call(value, key) !== undefined || !isBranch((value as Fields)[key], seen, depth + 1)) return false;
+  }
+  return true;
+}
+
+/** A copy that shares no object with the tree. */
+export function copyTree(tree: object): object {
+  if (Array.isArray(tree)) {
+    const array: unknown[] = tree.slice();
+    for (let at = 0; at < array.length; at++) {
+      const part = array[at];
+      if (isObject(part)) array[at] = copyTree(part);
+    }
+    return array;
+  }
+  if (tree instanceof RealDate) return new RealDate(timeOf(tree));
+  // The spread defines a key named `__proto__`, so assigning to it afterwards does not change the prototype.
+  const object: Fields = { ...tree };
+  for (const key in object) {
+    const part = object[key];
+    if (isObject(part) && hasOwn.call(object, key)) object[key] = copyTree(part);
+  }
+  return object;
+}
+
+/** Stands in a snapshot where an array has its length and a plain object its number of keys. */
+const dateMark = -1;
+
+/**
+ * What each object of a tree holds at one moment. Objects are compared by identity. So a tree that matches has gained no proxy, shared
+ * reference or other type, and an object that was replaced by an equal one counts as a difference, which the codec then has to judge.
+ */
+export class Snapshot {
+  /** For each object, the root first: the object, its size, and then its elements, or its keys and values in turn, or its time. */
+  readonly #parts: unknown[];
+  #length = 0;
+
+  /** `expectedLength` is the `length` of a snapshot of an equal tree, if that is known. */
+  constructor(tree: object, expectedLength = 0) {
+    this.#parts = new Array(expectedLength);
+    this.#add(tree);
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** True only if `value` would be encoded as the tree was. */
+  matches(value: unknown): boolean {
+    return this.#compare(value, false);
+  }
+
+  /** True only if `assertCopyable` would accept `value`. */
+  provesCopyable(value: unknown): boolean {
+    return this.#compare(value, true);
+  }
+
+  #add(tree: object): void {
+    const parts = this.#parts;
+    const begin = this.#length;
+    let at = begin + 2;
+    parts[begin] = tree;
+    parts[begin + 1] = dateMark;
+    if (Array.isArray(tree)) {
+      for (let index = 0; index < tree.length; index++) parts[at++] = tree[index];
+      parts[begin + 1] = tree.length;
+    } else if (tree instanceof RealDate) parts[at++] = timeOf(tree);
+    else {
+      for (const key in tree) {
+        if (!hasOwn.call(tree, key)) continue;
+        parts[at++] = key;
+        parts[at++] = (tree as Fields)[key];
+      }
+      parts[begin + 1] = (at - begin - 2) / 2;
+    }
+    this.#length = at;
+    for (let inner = begin + 2; inner < at; inner++) {
+      const part = parts[inner];
+      if (isObject(part)) this.#add(part);
+    }
+  }
+
+  /** The two slow checks are split as in the codec: only `assertCopyable` sees symbols, and only the encoding sees an array's keys. */
+  #compare(value: unknown, isValidation: boolean): boolean {
+    const parts = this.#parts;
+    if (value !== parts[0]) return false;
+    try {
+      for (let at = 0; at < this.#length; ) {
+        const object = parts[at++] as object;
+        const size = parts[at++] as number;
+        const prototype: unknown = Object.getPrototypeOf(object);
+        if (size === dateMark) {
+          if (prototype !== datePrototype || !Object.is(timeOf(object), parts[at++])) return false;
+        } else if (Array.isArray(object)) {
+          if (prototype !== Array.prototype || object.length !== size) return false;
+          if (!isValidation && !isDense(object)) return false;
+          for (let index = 0; index < size; index++) if (!Object.is(object[index], parts[at++])) return false;
+        } else {
+          if (prototype !== Object.prototype || (isValidation && hasSymbols(object))) return false;
+          const end = at + 2 * size;
+          for (const key in object) {
+            if (!hasOwn.call(object, key)) continue;
+            if (key !== parts[at++] || !Object.is((object as Fields)[key], parts[at++])) return false;
+          }
+          if (at !== end) return false;
+        }
+      }
+      return true;
+    } catch {
+      // The app has added a getter that throws. The codec reports that.
+      return false;
+    }
+  }
+}
