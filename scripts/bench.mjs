@@ -17,7 +17,7 @@ import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
 import { benchRestart } from './bench/stacks/restart.mjs';
-import { benchLayers, benchPage, benchStack, benchWrite } from './bench/stacks/stack.mjs';
+import { benchLayers, benchPage, benchSizes, benchStack, benchWrite } from './bench/stacks/stack.mjs';
 import { benchSteps } from './bench/stacks/steps.mjs';
 
 /** A benchmark stays only while a page or a test cites its figures. */
@@ -25,6 +25,7 @@ const parts = {
   stack: benchStack,
   write: benchWrite,
   page: benchPage,
+  sizes: benchSizes,
   layers: benchLayers,
   steps: benchSteps,
   sessions: benchSessions,

@@ -15,7 +15,7 @@ import {
   startServer,
   stopProcess,
 } from '../../packages/limpet/dist/compare/server.js';
-import { exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
+import { cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
 import { copyOtherBuilds, isSelected } from './loops.mjs';
 import { startRedis } from './redis.mjs';
 import { appFile as file, peerName, startLimpet } from './stacks/setups.mjs';
@@ -35,6 +35,8 @@ const watchMs = 13_000;
 const connectionsMax = 1_000;
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
+/** The workers' CPU time for a click is compared over this time before and after the kill. */
+const costMs = 2_000;
 /** A user notices a click that takes longer than this. */
 const slowMs = 100;
 
@@ -53,7 +55,7 @@ async function startOwn(build) {
     await cluster.command('deploy', build === null ? file : join(build, 'app.mjs'));
     await until((status) => status.settled && status.nodes.length === nodes);
   };
-  return { url: cluster.url, kill, deploy, stop: cluster.stop };
+  return { url: cluster.url, workers: cluster.workers, kill, deploy, stop: cluster.stop };
 }
 
 /** nginx has its defaults, with round robin. A killed process is started again at once, as by pm2. */
@@ -83,7 +85,7 @@ async function startPeer() {
     await nginx.stop();
     await redis.stop();
   };
-  return { url: `http://127.0.0.1:${nginx.port}`, kill, stop };
+  return { url: `http://127.0.0.1:${nginx.port}`, workers: apps.map(({ pid }) => pid), kill, stop };
 }
 
 async function signIn({ url }, agent) {
@@ -127,20 +129,36 @@ async function withFresh(start, measure) {
   }
 }
 
+/** Resolves after `costMs` with the CPU time that the processes have used, and the times between which they have. */
+async function watchCpu(pids) {
+  const spentUs = () => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
+  const [fromMs, beforeUs] = [performance.now(), spentUs()];
+  await sleep(costMs);
+  return { fromMs, toMs: performance.now(), us: spentUs() - beforeUs };
+}
+
 /** The slowest clicks before and after `act`, the clicks that failed, and the time until it was over. */
-async function measureAround({ url, users, agent, capacity }, rate, act) {
+async function measureAround({ url, users, agent, capacity, workers }, rate, act, survivors) {
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
-  await sleep(leadMs);
+  await sleep(leadMs - costMs);
+  const cpuBefore = await watchCpu(workers);
   const beganAt = performance.now();
-  const [overMs] = await Promise.all([act().then(() => performance.now() - beganAt), sleep(watchMs)]);
+  const [cpuAfter, overMs] = await Promise.all([
+    watchCpu(survivors),
+    act().then(() => performance.now() - beganAt),
+    sleep(watchMs),
+  ]);
   isOver = true;
   const { took, failed } = await load;
   const slowest = (fromMs, toMs) =>
     took.reduce((max, { due, ms }) => (due >= beganAt + fromMs && due < beganAt + toMs ? Math.max(max, ms) : max), 0);
   const [death, later] = [slowest(-100, deathMs), slowest(deathMs, Number.POSITIVE_INFINITY)];
   const slow = took.filter(({ due, ms }) => due >= beganAt && ms > slowMs).length;
+  const costOf = ({ fromMs, toMs, us }) =>
+    us / took.filter(({ due, ms }) => due + ms >= fromMs && due + ms < toMs).length;
   return {
+    cost: survivors.length === 0 ? null : costOf(cpuAfter) / costOf(cpuBefore),
     slowest: Math.max(death, later),
     slow,
     death,
@@ -153,7 +171,7 @@ async function measureAround({ url, users, agent, capacity }, rate, act) {
   };
 }
 
-async function compare(event, sides, act) {
+async function compare(event, sides, act, survivorsOf = () => []) {
   const { RATE } = process.env;
   const starts = Object.entries({
     Limpet: () => startOwn(null),
@@ -167,7 +185,7 @@ async function compare(event, sides, act) {
       let rate = RATE ? Number(RATE) : null;
       const measure = (side) => {
         rate ??= share * side.capacity;
-        return measureAround(side, rate, () => act(side, round));
+        return measureAround(side, rate, () => act(side, round), survivorsOf(side, round));
       };
       for (const [at, [, start]] of starts.entries()) results[at].rounds.push(await withFresh(start, measure));
     }
@@ -176,20 +194,29 @@ async function compare(event, sides, act) {
 }
 
 export const benchAfterKill = () =>
-  compare('the first kill', { peer: startPeer }, (side, round) => side.kill(round % nodes));
+  compare(
+    'the first kill',
+    { peer: startPeer },
+    (side, round) => side.kill(round % nodes),
+    ({ workers }, round) => workers.toSpliced(round % nodes, 1),
+  );
 export const benchDeploy = () => compare('a deploy', {}, (side) => side.deploy());
 
 function print(event, sides, load) {
-  const describe = ({ rounds }, figure) => {
+  const describe = ({ rounds }, figure, show = ms, showEach = Math.round) => {
     const values = rounds.map((round) => round[figure]);
-    return `${ms(percentile(values, 0.5))} (${values.map(Math.round).join(' ')})`;
+    return `${show(percentile(values, 0.5))} (${values.map(showEach).join(' ')})`;
   };
+  const ratio = (value) => value.toFixed(2);
   const rows = sides.flatMap((side) => [
     [side.name === 'peer' ? peerName : side.name, describe(side, 'slowest')],
     [`  in the first ${deathMs} ms`, describe(side, 'death')],
     ['  later', describe(side, 'later')],
     ['  in the 3 s before', describe(side, 'before')],
     ...(side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
+    ...(side.rounds[0].cost === null
+      ? []
+      : [["  survivors' CPU time for a click, times before", describe(side, 'cost', ratio, ratio)]]),
     [`  clicks over ${slowMs} ms`, side.rounds.map(({ slow }) => slow).join(' ')],
     ['  clicks a second', side.rounds.map(({ rate }) => Math.round(rate)).join(' ')],
     ['  capacity', side.rounds.map(({ capacity }) => Math.round(capacity)).join(' ')],

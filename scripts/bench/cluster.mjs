@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
 
@@ -96,6 +96,8 @@ export async function makeUser(url, agent) {
   return { cookie: set.split(';')[0], node: JSON.parse(text).node };
 }
 
+const sentAtOnce = 8;
+
 /**
  * A request every 1/rate s until `ended()`, whether or not those before it were answered, one in four of them a write.
  * Latencies in milliseconds count from when each was due. `node`: which answered, null after a failure.
@@ -126,6 +128,8 @@ export async function steadyLoad(url, users, rate, ended, agent, path = '/api/co
     running.add(one);
     void one.then(() => running.delete(one));
     at += 1;
+    // While it is behind, this loop would otherwise keep the responses from being read, and that time would count as their wait.
+    if (at % sentAtOnce === 0) await nextTurn();
   }
   await Promise.all(running);
   return { took, failed };

@@ -1,6 +1,7 @@
 // An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
 // under Express, or with APP=plain as a plain node:http server. With APP=page, Express shows the number on a page with products from SQLite.
-// With APP=cart, the session also has a cart of five items, which each POST changes.
+// With APP=cart, the session also has a cart of five items, which each POST changes. With CART_LINES=<n> it has a cart of that many lines,
+// which each click sums up and each POST changes. With UNUSED=1 as well, no click after the first uses that cart.
 import { randomBytes } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -38,8 +39,30 @@ function addToCart(session) {
   session.cart[0].quantity += 1;
 }
 
+const lines = Number(process.env.CART_LINES ?? 0);
+const makeLine = (_, id) => ({
+  id,
+  name: `Product ${id}`,
+  price: id + 0.99,
+  count: 1,
+  tags: ['new', 'sale'],
+  note: 'Wrap it as a gift',
+});
+
+/** Throws if a change of the cart is missing. */
+function useLines({ session, method }) {
+  if (session.count === undefined) session.lines = Array.from({ length: lines }, makeLine);
+  if (process.env.UNUSED) return;
+  const [cart, writes] = [session.lines, session.count ?? 0];
+  let items = 0;
+  for (const line of cart) items += line.count;
+  if (items !== lines + writes) throw new Error(`the cart has ${items} items after ${writes} writes`);
+  if (method === 'POST') cart[writes % lines].count += 1;
+}
+
 function count(req) {
   if (req.session === undefined) return 1;
+  if (lines > 0) useLines(req);
   if (req.method === 'POST') req.session.count = (req.session.count ?? 0) + 1;
   if (req.method === 'POST' && hasCart) addToCart(req.session);
   return req.session.count ?? 0;

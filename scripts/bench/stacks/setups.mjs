@@ -49,8 +49,15 @@ async function withRedis(start) {
   const redis = await startRedis();
   if (redis === null) throw new Error('this benchmark needs redis-server');
   const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url });
-  return { ...setup, others: [redis.pid], stop: async () => Promise.all([await setup.stop(), redis.stop()]) };
+  return {
+    ...setup,
+    others: [...(setup.others ?? []), redis.pid],
+    stop: async () => Promise.all([await setup.stop(), redis.stop()]),
+  };
 }
+
+export const startLimpetOnRedis = (env, options = {}) =>
+  withRedis(({ REDIS_URL }) => startLimpet(env, { ...options, flags: ['--store', REDIS_URL] }));
 
 export async function startBehindNginx(env, nodes = 2) {
   const nginx = await startNginx(false, { file: appFile, env, nodes });

@@ -6,7 +6,15 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, residentMb } from '../cluster.mjs';
 import { createLoad } from '../write-load.mjs';
-import { copyBuild, peerName, startBehindNginx, startLimpet, startNodeCluster, startPeer } from './setups.mjs';
+import {
+  copyBuild,
+  peerName,
+  startBehindNginx,
+  startLimpet,
+  startLimpetOnRedis,
+  startNodeCluster,
+  startPeer,
+} from './setups.mjs';
 
 const users = Number(process.env.USERS ?? 1_000);
 const rounds = Number(process.env.ROUNDS ?? 5);
@@ -25,6 +33,9 @@ const allLoads = {
   ...writes,
   [`${rate} requests a second, one write in ten`]: (load) => load.runAt(rate, rateMs, 10),
 };
+
+/** The lines of a cart, by the size of its JSON. */
+const linesByKb = { 0.3: 3, 3: 30, 21: 200, 210: 2_000 };
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
@@ -52,9 +63,9 @@ async function measureAtRate(setups, perSecond) {
 }
 
 /** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */
-async function measure(setups, loads) {
+async function measure(setups, loads, warmUpShare = 1) {
   for (let round = 0; round < 10; round += 1)
-    for (const { load } of setups) await load.run(Math.max(3_000, users / 5), connections, 2);
+    for (const { load } of setups) await load.run(Math.max(warmUpShare * 3_000, users / 5), connections, 2);
   for (const [name, runRound] of Object.entries(loads)) {
     const results = new Map(setups.map((setup) => [setup.name, []]));
     for (let round = 0; round < rounds; round += 1) {
@@ -101,10 +112,10 @@ async function compare(starts, loads, measureAll = measure) {
 }
 
 /** A row for this Limpet, and one for that of BEFORE. */
-const limpetRows = (name, env, flags = []) => ({
-  [`Limpet, ${name}`]: () => startLimpet(env, { flags }),
+const limpetRows = (name, env, start = startLimpet) => ({
+  [`Limpet, ${name}`]: () => start(env),
   ...(process.env.BEFORE && {
-    [`Limpet before, ${name}`]: () => startLimpet(env, { flags, build: copyBuild(process.env.BEFORE) }),
+    [`Limpet before, ${name}`]: () => start(env, { build: copyBuild(process.env.BEFORE) }),
   }),
 });
 
@@ -142,6 +153,31 @@ export const benchPage = () =>
     },
     mixed,
   );
+
+/**
+ * Sessions with a cart that each click sums up. SIZES picks among the sizes. UNUSED=1 leaves the cart alone. SIDES is a regular expression
+ * that picks among Limpet's rows and `node:cluster`.
+ */
+export async function benchSizes() {
+  for (const size of (process.env.SIZES ?? '0.3,3,21,210').split(',')) {
+    if (!(size in linesByKb)) throw new Error(`SIZES takes ${Object.keys(linesByKb).join(', ')}`);
+    const env = { CART_LINES: String(linesByKb[size]), UNUSED: process.env.UNUSED ?? '' };
+    const starts = Object.entries({
+      ...limpetRows('session()', { ...env, SESSIONS: 'limpet' }),
+      ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }),
+      ...limpetRows('session(), --store redis', { ...env, SESSIONS: 'limpet' }, startLimpetOnRedis),
+      'node:cluster, connect-redis, Redis': () => startNodeCluster(env),
+    }).filter(([name]) => new RegExp(process.env.SIDES ?? '').test(name));
+    // A round takes about as long at every size.
+    const share = Math.min(1, 100 / linesByKb[size]);
+    const loads = {
+      [`${size} KB, full load, one write in ten`]: (load) => load.run(share * requests, connections, 10),
+    };
+    await compare({ ...Object.fromEntries(starts), [peerName]: () => startPeer(env) }, loads, (setups) =>
+      measure(setups, loads, share),
+    );
+  }
+}
 
 /** What each layer adds: the balancer, the worker's wrapping of the app, and the adopted store. */
 export async function benchLayers() {
