@@ -5,7 +5,7 @@
 import { getHeapStatistics } from 'node:v8';
 import type { Encoded } from '@limpet/core';
 import { decode } from './codec.ts';
-import { copyTree, isTree, Snapshot } from './tree.ts';
+import { copyTree, isTree, TreeSnapshot } from './tree.ts';
 
 /** A shorter value gets no original, because it is decoded about as fast as it is copied. */
 const lengthMin = 256;
@@ -71,12 +71,12 @@ export function readCopy(source: Source, length: number, parse: () => unknown): 
 /** An attribute's value for one reader, and its snapshot if it is a tree. */
 export function readAttribute(bytes: Encoded & Source): {
   readonly value: unknown;
-  readonly snapshot: Snapshot | null;
+  readonly snapshot: TreeSnapshot | null;
 } {
   const value = readCopy(bytes, bytes.length, () => decode(bytes));
   const reading = bytes[readingKey];
   const hasSnapshot = reading === undefined ? isTree(value) : checkTree(reading, value);
-  return { value, snapshot: hasSnapshot ? new Snapshot(value as object, reading?.parts) : null };
+  return { value, snapshot: hasSnapshot ? new TreeSnapshot(value as object, reading?.parts) : null };
 }
 
 /** Releases the original of a value that has changed. `next` is the new value if that is a tree, and gets an original at its first read. */
@@ -94,7 +94,7 @@ function checkTree(reading: Reading, value: unknown): boolean {
 
 function keep(reading: Reading, value: unknown, length: number): void {
   if (keptBytes + Math.max(length, reading.bytes) > originalBytesMax || !checkTree(reading, value)) return;
-  reading.parts ||= new Snapshot(value as object).length;
+  reading.parts ||= new TreeSnapshot(value as object).length;
   reading.bytes = length + partBytes * reading.parts;
   if (keptBytes + reading.bytes > originalBytesMax) return;
   reading.original = value as object;

@@ -76,7 +76,7 @@ const dateMark = -1;
  * What each object of a tree holds at one moment. Objects are compared by identity. So a tree that matches has gained no proxy, shared
  * reference or other type, and an object that was replaced by an equal one counts as a difference, which the codec then has to judge.
  */
-export class Snapshot {
+export class TreeSnapshot {
   /** For each object, the root first: the object, its size, and then its elements, or its keys and values in turn, or its time. */
   readonly #parts: unknown[];
   #length = 0;

@@ -173,7 +173,7 @@ interface Visit {
 }
 
 /** A process that keeps one session. */
-export interface Site {
+interface SessionKeeper {
   begin(): Visit;
   /** Goes on from copies of the committed bytes, without the running requests. */
   kill(): void;
@@ -184,7 +184,7 @@ const copyBytes = (attributes: ReadonlyMap<string, Encoded>): Map<string, Encode
   new Map([...attributes].map(([key, bytes]) => [key, Buffer.from(bytes)]));
 
 /** An app with `session()`. */
-export function ownSite(build: Build, values: Fields): Site {
+export function ownSite(build: Build, values: Fields): SessionKeeper {
   let harness = new build.Harness();
   let id = harness.make(values);
   const follow = ({ owner }: HarnessRequest): void => {
@@ -234,7 +234,7 @@ export function ownSite(build: Build, values: Fields): Site {
 /** An app with a store, whose readers get their own objects or share them. */
 export const storeSite =
   (format: 'jsonValues' | 'typedValues', sharesObjects: boolean) =>
-  (build: Build, values: Fields): Site => {
+  (build: Build, values: Fields): SessionKeeper => {
     const cellsOf = (session: Fields, known: Base['cells']) => build.storeCells(session, build[format], known);
     let attributes = new Map([...cellsOf(values, null)].map(([key, { bytes }]) => [key, bytes]));
     let shared = sharesObjects ? new Map<string, Cell>() : undefined;
@@ -275,7 +275,10 @@ function editInPlace(root: unknown, { edit, picks, value }: Extract<Act, { edit:
 }
 
 /** Returns what the app has seen at each step, its errors, and what was committed then. */
-export async function runProgram(start: (values: Fields) => Site, { steps, ...values }: Program): Promise<string[]> {
+export async function runProgram(
+  start: (values: Fields) => SessionKeeper,
+  { steps, ...values }: Program,
+): Promise<string[]> {
   const site = start(structuredClone(values));
   const visits: (Visit | undefined)[] = [];
   const references: unknown[] = [];

@@ -19,7 +19,7 @@ import {
   watchSize,
 } from '../codec/codec.ts';
 import { readAttribute, replaceOriginal } from '../codec/originals.ts';
-import { isObject, isTree, Snapshot } from '../codec/tree.ts';
+import { isObject, isTree, TreeSnapshot } from '../codec/tree.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 import {
   idleTimeoutAfterChange,
@@ -125,9 +125,9 @@ interface AttributeSlot {
   /** The committed bytes that `value` was decoded from or last committed as. Undefined for a new attribute. */
   base: Encoded | undefined;
   /** What the unchanged `value` is compared with: its snapshot if it is a tree, or else its encoding before `canonicalize`. */
-  own: Snapshot | Encoded | undefined;
+  own: TreeSnapshot | Encoded | undefined;
   /** The same for the change that was collected last. It becomes `own` when the commit succeeds. */
-  candidate: Snapshot | Encoded | undefined;
+  candidate: TreeSnapshot | Encoded | undefined;
   /** Assigned or deleted since the last commit. */
   isDirty: boolean;
 }
@@ -142,15 +142,15 @@ function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
 function encodeIfChanged(
   name: string,
   { value, own }: AttributeSlot,
-): { bytes: Encoded; own: Snapshot | Encoded } | null {
+): { bytes: Encoded; own: TreeSnapshot | Encoded } | null {
   let encoded: Encoded | undefined;
-  if (own instanceof Snapshot) {
+  if (own instanceof TreeSnapshot) {
     if (own.matches(value)) return null;
   } else if (own !== undefined) {
     encoded = encodeChecked(name, value);
     if (isSameEncoding(encoded, own)) return null;
   }
-  if (isTree(value)) return { bytes: encodeTree(name, value), own: new Snapshot(value) };
+  if (isTree(value)) return { bytes: encodeTree(name, value), own: new TreeSnapshot(value) };
   encoded ??= encodeChecked(name, value);
   assertCopyable(name, value);
   return { bytes: canonicalize(encoded), own: encoded };
@@ -162,7 +162,8 @@ export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && r
 
 /**
  * The decoded values of one session, shared by its running requests. Each sees the others' changes at once, but no response shows a change
- * before it is committed. Kept in `handle.live` only while a request runs, so an idle session costs only its encoded bytes.
+ * before it is committed. Kept in `handle.live` only while a request runs, so an idle session costs only its encoded bytes,
+ * and for a while its originals.
  */
 export class SharedAttributes {
   readonly #handle: SessionHandle;
@@ -304,7 +305,7 @@ export class SharedAttributes {
       this.#markPublished(name, carries);
       const slot = this.#slots.get(name);
       if (slot === undefined) continue;
-      if (slot.base !== bytes) replaceOriginal(slot.base, slot.candidate instanceof Snapshot ? bytes : null);
+      if (slot.base !== bytes) replaceOriginal(slot.base, slot.candidate instanceof TreeSnapshot ? bytes : null);
       slot.base = bytes;
       slot.own = slot.candidate ?? bytes;
       slot.isDirty = false;
@@ -343,7 +344,7 @@ export class SharedAttributes {
   assertCopyable(accesses: AccessTracker): void {
     for (const { name, isReferenced } of accesses.seen.values()) {
       const slot = isReferenced ? this.#slots.get(name) : undefined;
-      if (!slot?.isPresent || (slot.own instanceof Snapshot && slot.own.provesCopyable(slot.value))) continue;
+      if (!slot?.isPresent || (slot.own instanceof TreeSnapshot && slot.own.provesCopyable(slot.value))) continue;
       try {
         assertCopyable(name, slot.value);
       } catch (error) {

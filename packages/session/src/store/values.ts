@@ -2,7 +2,7 @@ import type { Encoded } from '@limpet/core';
 import { decode, decodePrimitive, encode, isSameEncoding, notPrimitive } from '../codec/codec.ts';
 import { readAttribute, readCopy, replaceOriginal } from '../codec/originals.ts';
 import { asCopyable, asJson, jsonTextOf } from '../codec/storable.ts';
-import { isObject, type Snapshot } from '../codec/tree.ts';
+import { isObject, type TreeSnapshot } from '../codec/tree.ts';
 
 /** An attribute as a caller has read or written it last. */
 export interface Cell {
@@ -14,7 +14,7 @@ export interface Cell {
   /** `bytes` hold only the JSON of a class instance or a function in `value`. */
   readonly isConverted?: boolean;
   /** How a tree was when it was read from these bytes. It says nothing once the cell has other `bytes`. */
-  readonly read?: { readonly bytes: Encoded; readonly snapshot: Snapshot | null };
+  readonly read?: { readonly bytes: Encoded; readonly snapshot: TreeSnapshot | null };
 }
 
 /** How a store keeps the app's values. */
