@@ -52,11 +52,6 @@ const steps = {
     '$& if ($off) return this.heldWrite !== null;',
   ],
   'shortcut: the response to a read is not copied': ['workers', 'get hasOnlyRead() {', '$& if ($off) return false;'],
-  'shortcut: a known session is not verified and ranked': [
-    'workers',
-    'findServed(text, view) {',
-    '$& if ($off) return null;',
-  ],
   'shortcut: the cache of request heads': ['front', 'const last = this.#last?.options === options', '$& && !$off'],
   'shortcut: the parser of usual response heads': [
     'front',

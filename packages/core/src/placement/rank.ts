@@ -93,9 +93,12 @@ const fields = new WeakMap<readonly NodeId[], RankedMembers>();
 
 function fieldOf(set: readonly NodeId[], given: Weights): RankedMembers {
   const known = fields.get(set);
-  const isFrozen = Object.isFrozen(set);
   // The caller may have changed an unfrozen array in place, so its ids are compared too.
-  if (known !== undefined && known.given === given && (isFrozen || isSame(known.ids, set))) return known;
+  if (known !== undefined && known.given === given && (Object.isFrozen(set) || isSame(known.ids, set))) return known;
+  return prepareMembers(set, given);
+}
+
+function prepareMembers(set: readonly NodeId[], given: Weights): RankedMembers {
   const seeds = new Int32Array(2 * set.length);
   const weights = new Float64Array(set.length);
   set.forEach((id, at) => {
@@ -105,7 +108,7 @@ function fieldOf(set: readonly NodeId[], given: Weights): RankedMembers {
     weights[at] = given[id] ?? 1;
   });
   const equal = weights.every((weight) => weight === weights[0]);
-  const recent = isFrozen && set.length >= recentFrom ? new RankCache() : null;
+  const recent = Object.isFrozen(set) && set.length >= recentFrom ? new RankCache() : null;
   const field: RankedMembers = { given, ids: [...set], seeds, weights: equal ? null : weights, recent };
   fields.set(set, field);
   return field;
@@ -256,22 +259,23 @@ export interface PlacementRing {
 /** Computed once for each view: a view is frozen. */
 const layouts = new WeakMap<View, PlacementRing>();
 
-export function placementRingOf(view: View): PlacementRing {
-  const known = layouts.get(view);
-  if (known !== undefined) return known;
-  const made = layOut(view);
-  layouts.set(view, made);
-  return made;
-}
+export const placementRingOf = (view: View): PlacementRing => layouts.get(view) ?? preparePlacement(view);
 
-function layOut(view: View): PlacementRing {
+/**
+ * Computes what ranking needs of a view. A process calls it when the view arrives. If the first request did that work, V8 would discard the
+ * compiled code of the request's path, which has never seen it.
+ */
+export function preparePlacement(view: View): PlacementRing {
   const rules = effectiveRulesOf(view);
   // Ranking caches its work for each array, and does not have to check a frozen one for changes.
   const ring = Object.freeze([...view.ring]);
   const versionSlots = new Map(ring.map((node) => [node, versionSlotOfMember(view.members[node])]));
   const isPlain = new Set(versionSlots.values()).size <= 1 && rules.exceptions.length === 0;
   const exceptions = new Map(rules.exceptions.map((exception) => [exception.family, exception]));
-  return { ring, rules, versionSlots, exceptions, groups: new Map(), isPlain };
+  const layout = { ring, rules, versionSlots, exceptions, groups: new Map(), isPlain };
+  layouts.set(view, layout);
+  prepareMembers(ring, rules.weights);
+  return layout;
 }
 
 /** Splits the ring in order of preference: the members of this version slot, those of the main version slot, all others. */

@@ -45,12 +45,15 @@ export interface View extends ViewNumber {
  * discards the compiled code of a request's whole path when it meets a new one: at a death, just when the survivors need their speed.
  */
 export function withUniformShape(view: View): View {
-  const { term, number, ring, homing, slowStart, leaving, copies, keyId, hashVersion } = view;
+  const { term, number, homing, slowStart, leaving, copies, keyId, hashVersion } = view;
   // An object without a prototype is a hash table, whatever its keys.
   const members: Record<string, unknown> = Object.create(null);
   for (const { id, incarnation, arm: versionSlot } of Object.values(view.members))
     members[id] = { id, incarnation, arm: versionSlot };
-  return { term, number, ring, homing, slowStart, leaving, members, copies, keyId, hashVersion } as View;
+  // V8 has one string for each key, and compiles comparisons for those. Parsed strings are of another kind.
+  const keys = new Map(Object.keys(members).map((id) => [id, id]));
+  const ring = view.ring.map((id) => keys.get(id) ?? id);
+  return { term, number, ring, homing, slowStart, leaving, members, copies, keyId, hashVersion } as unknown as View;
 }
 
 /** Negative when a is older than b, 0 when the same, positive when newer. */

@@ -231,11 +231,6 @@ export class LogEngine implements Engine {
     return handle.finally(() => this.#openings.get(request) === opening && this.#openings.delete(request));
   }
 
-  findServed(text: string, view: object | null): SessionId | null {
-    const session = this.#sessions.live.peek(text as SessionId);
-    return session !== undefined && view !== null && session.seen === view ? session.record.id : null;
-  }
-
   create(id: SessionId, request: RequestId, absoluteMs?: number): SessionHandle {
     const session = this.#sessions.create(id);
     if (absoluteMs !== undefined) session.record.expiresAt = Math.floor(this.#options.now()) + absoluteMs;

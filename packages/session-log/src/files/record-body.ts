@@ -147,8 +147,11 @@ export class ByteReader {
 
   /** Reads a count, then that many values. */
   list<Value>(read: () => Value): Value[] {
+    const count = this.count();
+    // An array of its own, so that it has the shape of the empty arrays that requests commit.
+    if (count === 0) return [];
     const values: Value[] = [];
-    for (let left = this.count(); left > 0; left -= 1) values.push(read());
+    for (let left = count; left > 0; left -= 1) values.push(read());
     return values;
   }
 

@@ -113,8 +113,6 @@ export interface Engine {
   doubt?(id: SessionId, wasElsewhere?: boolean): void;
   /** Generates an id whose primary is this node, or one with the placement of `sibling`. */
   mint(sibling: SessionId | null): SessionId;
-  /** The id of a session that this worker has served as the primary in this view and still has in memory, or else null. */
-  findServed?(text: string, view: object | null): SessionId | null;
   /** Returns null unless `text` is an id with a valid MAC. */
   parse(text: string): SessionId | null;
   /**

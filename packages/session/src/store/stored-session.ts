@@ -38,8 +38,10 @@ export const isHiddenAttribute = (attribute: string): boolean => hidden.has(attr
 /** From 11.2 on, @fastify/session keeps a session's key at a sign-in, and changes `generation` in this attribute instead. */
 export const generationAttribute = '__fastifySessionMetadata';
 
+const notAppData: ReadonlySet<string> = new Set([...hidden, generationAttribute]);
+
 /** False for what Limpet and the middleware keep for themselves. */
-export const isAppData = (attribute: string): boolean => !hidden.has(attribute) && attribute !== generationAttribute;
+export const isAppData = (attribute: string): boolean => !notAppData.has(attribute);
 
 /** Other middleware allows names that Limpet's sessions reserve, such as `update`. They are stored with this prefix. */
 const escapePrefix = '$app:';

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
-import { failureTime, withUniformShape } from '@limpet/core';
+import { failureTime, preparePlacement, withUniformShape } from '@limpet/core';
 import { machineMs } from '../process/cluster-clock.ts';
 import { InputTimeout } from '../process/input-timeout.ts';
 import { every, processPace } from '../process/pace.ts';
@@ -134,9 +134,11 @@ export class SupervisorLink {
       this.#welcome = message;
       this.#cancelOrphanTimer();
     }
-    this.#options.onMessage(
-      message.kind === 'views' ? { ...message, views: message.views.map(withUniformShape) } : message,
-    );
+    if (message.kind === 'views') {
+      const views = message.views.map(withUniformShape);
+      for (const view of views) preparePlacement(view);
+      this.#options.onMessage({ ...message, views });
+    } else this.#options.onMessage(message);
   }
 
   #wakeIfBusy(): void {

@@ -37,8 +37,6 @@ export type AdmissionRule =
   /** 421: nothing has run here. */
   | { readonly kind: 'elsewhere'; readonly why: 'not-member' | 'not-primary' | 'not-in-ring' };
 
-const serve: AdmissionRule = { kind: 'serve' };
-
 export interface AdmissionInput {
   readonly node: NodeId;
   readonly incarnation: number;
@@ -47,21 +45,11 @@ export interface AdmissionInput {
   readonly asked: ViewNumber;
   readonly session: SessionId | null;
   readonly rank: Rank;
-  readonly servedIn?: View | null | undefined;
 }
 
-export function decideAdmission({
-  node,
-  incarnation,
-  view,
-  asked,
-  session,
-  rank,
-  servedIn,
-}: AdmissionInput): AdmissionRule {
+export function decideAdmission({ node, incarnation, view, asked, session, rank }: AdmissionInput): AdmissionRule {
   if (view === null || compareViews(asked, view) > 0) return { kind: 'wait' };
   if (!hasMember(view, node, incarnation)) return { kind: 'elsewhere', why: 'not-member' };
-  if (servedIn === view) return serve;
   if (session === null) {
     // This node would be the primary of a session created here, and a draining member takes no new sessions.
     return acceptsNewSessions(view, node) ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-in-ring' };
@@ -175,8 +163,6 @@ export interface AdmissionRequest extends WorkerRequestContext, RunningRequest {
   readonly method: string;
   readonly target: string;
   readonly head: Pick<InternalHead, 'view' | 'attempt' | 'prior' | 'probe' | 'hasOthers'>;
-  /** A view in which this worker is known to be the session's primary. */
-  readonly servedIn?: View | null;
   /** Whether the connection has closed. A client that leaves does not close it while its request waits. */
   isGone(): boolean;
   /** Passes the request to the app. */
@@ -254,7 +240,7 @@ export class RequestAdmission {
       return;
     }
     const { node, incarnation, views, rank } = this.#options;
-    const { session, servedIn } = admission;
+    const { session } = admission;
     const rule = decideAdmission({
       node,
       incarnation,
@@ -262,7 +248,6 @@ export class RequestAdmission {
       asked: admission.head.view,
       session,
       rank,
-      servedIn,
     });
     if (this.#stopping || rule.kind === 'elsewhere') {
       admission.respond(refused);

@@ -2,7 +2,7 @@ import { channel, subscribe } from 'node:diagnostics_channel';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { IdempotencyDigests, RequestId, SessionId, View } from '@limpet/core';
+import type { IdempotencyDigests, RequestId, SessionId } from '@limpet/core';
 import { exchangeChannel, type Participant, type SessionRefusal, type WorkerRequestContext } from '@limpet/session';
 import type { ServerInterceptor } from '../http/app-server.ts';
 import { busyLine, endsWithConnection, internalLines, limpetResponse, noSessionsLine } from '../http/heads.ts';
@@ -57,7 +57,6 @@ class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
   readonly head: InternalHead;
   readonly request: RequestId;
   readonly session: SessionId | null;
-  readonly servedIn: View | null;
   readonly keyed: IdempotencyDigests | null;
   readonly method: string;
   readonly target: string;
@@ -87,13 +86,10 @@ class WorkerRequest implements AdmissionRequest, DelayedRequest, GatedRequest {
     res: ServerResponse | null,
     callApp: () => void,
   ) {
-    const { engine, views, deadlineMs, lastProcessCookie } = handler.options;
+    const { engine, deadlineMs, lastProcessCookie } = handler.options;
     this.head = head;
     this.request = head.request;
-    // Most requests are for a session that has been served in this view, and need not verify and rank its id again.
-    const served = head.session === null ? null : (engine.findServed?.(head.session, views.current) ?? null);
-    this.servedIn = served === null ? null : views.current;
-    this.session = head.session === null ? null : (served ?? engine.parse(head.session));
+    this.session = head.session === null ? null : engine.parse(head.session);
     this.keyed = head.keyed;
     this.method = req.method ?? '';
     this.target = req.url ?? '';

@@ -102,17 +102,17 @@ function clientIn(raw: readonly string[], end: number): string {
 /** `values`: in the order of `names`. The other lines end at `end` of `raw`. */
 function readHead(values: readonly (string | undefined)[], raw: readonly string[], end: number): InternalHead | null {
   // By index, because destructuring a list runs its iterator.
-  const { 0: id = '', 1: number = '', 2: count, 3: prior, 4: session = null, 5: key, 6: deadline } = values;
+  const { 0: id = '', 1: number = '', 2: count = '1', 3: prior, 4: session = null, 5: key, 6: deadline } = values;
   const { 7: admit, 8: probe, 9: client, 10: others } = values;
   const request = parseRequestId(id);
-  const view = readView(number);
-  const attempt = count === undefined || count === '1' ? 1 : readCount(count, attemptMax);
+  const view = parseViewNumber(number);
+  const attempt = readCount(count, attemptMax);
   if (request === null || view === null || attempt === null || attempt === 0) return null;
   return {
     request,
     view,
     attempt,
-    prior: prior === undefined ? null : prior === 'nothing' ? 'nothing' : 'head',
+    prior: prior === 'nothing' ? prior : prior === undefined ? null : 'head',
     session,
     keyed: key === undefined ? null : parseIdempotencyDigests(key),
     deadlineMs: deadline === undefined ? null : readCount(deadline, deadlineMsMax),
@@ -121,14 +121,6 @@ function readHead(values: readonly (string | undefined)[], raw: readonly string[
     probe: probe === '1',
     hasOthers: others === '1',
   };
-}
-
-let lastView: { readonly text: string; readonly view: ViewNumber | null } = { text: '', view: null };
-
-/** Nearly every request names the same view as the one before. */
-function readView(text: string): ViewNumber | null {
-  if (text !== lastView.text) lastView = { text, view: parseViewNumber(text) };
-  return lastView.view;
 }
 
 function readCount(text: string, max: number): number | null {
