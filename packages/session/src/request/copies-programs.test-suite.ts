@@ -20,7 +20,7 @@ export interface Build {
   readonly typedValues: typeof typedValues;
 }
 
-type Fields = Record<PropertyKey, unknown>;
+type Fields = Record<string, unknown>;
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 

@@ -128,7 +128,7 @@ const mutants: readonly (readonly [fault: string, replacement: Replacement, site
 ];
 
 describe('the generated programs', () => {
-  test.each(mutants)('catch a mutant that %s', async (_, replacement, site = 'session()') => {
+  test.for(mutants)('catch a mutant that %s', async ([, replacement, site = 'session()']) => {
     const mutant = await load(replacement);
     const agrees = async (program: Program): Promise<boolean> =>
       isDeepStrictEqual(await run(site, mutant, program), await run(site, reference, program));
