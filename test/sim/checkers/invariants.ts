@@ -26,6 +26,8 @@ export const invariants = {
     'No operation ends a worker that gets requests, unless it is the only one. When faults stop, every operation ends and a version serves, unless its start has outlasted the ready timeout. A restart then mends the cluster.',
   single:
     'A node never has two processes. With a single node, two processes never serve at once, and only with `--over 0s` do two run the app.',
+  opening:
+    'An opening that waits for a state of the cluster gets to cause its fault. Otherwise its seed would pass and test nothing.',
   crash: 'The product throws no unexpected error.',
 } as const;
 

@@ -64,6 +64,7 @@ const deleteLargeLog: Opening = (world, one) => {
       deleteLogFiles(world, heavy, false);
       scheduler.at(restoreWithStatesMs, null, () => world.ledger.checkFiles());
     } else if (scheduler.nowMs < endsAtMs) scheduler.at(20, null, deleteWhenLarge);
+    else world.fail('opening', 'the opening has found no moment at which to delete a large log');
   };
   deleteWhenLarge();
 };

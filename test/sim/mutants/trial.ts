@@ -24,7 +24,8 @@ const only = mutant && (operationMutants.includes(mutant) ? 'operations' : 'sess
 for (const seed of seeds) {
   stdout.write(`${JSON.stringify({ seed: Number(seed) })}\n`);
   const { failure } = await playSeed(Number(seed), Number(ticks), false, only);
-  if (failure === null) continue;
+  // An opening that gives up shows nothing about the mutant's rule.
+  if (failure === null || failure.startsWith('opening:')) continue;
   stdout.write(`${JSON.stringify({ failure })}\n`);
   break;
 }
