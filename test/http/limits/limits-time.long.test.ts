@@ -23,7 +23,7 @@ test.each([
   ['head', { headTimeMs: timeMs }, 'GET /late HTTP/1.1\r\nHost: a\r\n'],
   ['request', { requestTimeMs: timeMs }, request('/late', ['Content-Length: 2'], 'POST', 'x')],
 ])(
-  'a %s that is never whole, of a new connection and of a kept one: 408 when its time is over, and not before',
+  'gives 408 to an unfinished %s when its time is over and no sooner, on a new connection and on a reused one',
   async (_, limits, text) => {
     rig = await Rig.start({ welcome: { clientLimits: { ...clientLimitsDefault, bodyRate: 0, ...limits } } });
     /** How long it took from before the first byte until the end, of which the balancer counts less. */
@@ -43,7 +43,7 @@ test.each([
   },
 );
 
-test('http2: a request, at a moment before its time is over: goes on, and is served; at its time: 408', async () => {
+test('serves an HTTP/2 request that ends just within its time, and gives 408 to one whose time is over', async () => {
   const limits = { requestTimeMs: 5_000, bodyRate: 0, bodyGraceMs: 200 };
   rig = await startHttp2Rig({ welcome: { clientLimits: { ...clientLimitsDefault, ...limits } } });
   vi.useFakeTimers({ toFake: ['performance'] });

@@ -48,6 +48,7 @@ export function chooseForNewClient(
   { nowMs, draws }: ChoiceInputs,
 ): NewClientChoice | null {
   const { rankKey, versions } = pool;
+  const [firstDraw, secondDraw, versionDraw] = draws;
   const open = openOf(candidates, tried);
   for (const candidate of signedIn === null ? [] : open) {
     const address = untried(candidate, tried).find((one) => signedIn?.has(one));
@@ -55,7 +56,7 @@ export function chooseForNewClient(
   }
   const isHashed = clientGroup !== null && pool.balancers > 1 && isBrowser(request);
   const key = isHashed ? pool.clientGroup.keyOf(clientGroup, nowMs) : null;
-  const draw = key === null ? draws[2] : drawOf(digest(rankKey, `${key} version`));
+  const draw = key === null ? versionDraw : drawOf(digest(rankKey, `${key} version`));
   const { version, isNamed } = versions.choose(request, candidates.filter(isOffered), draw);
   // A user who names a version gets it even if all its upstreams are ejected.
   const eligible = avoidingBackups(
@@ -66,8 +67,8 @@ export function chooseForNewClient(
   const joined = clientGroup === null ? null : join(pool, clientGroup, isNamed ? eligible : open, tried, nowMs);
   if (joined !== null) return { ...joined, version: versions.of(joined.name) };
   if (key === null) {
-    const candidate = chooseByLoad(eligible, [draws[0], draws[1]]);
-    const address = candidate && leastBusy(untried(candidate, tried), draws[1]);
+    const candidate = chooseByLoad(eligible, [firstDraw, secondDraw]);
+    const address = candidate && leastBusy(untried(candidate, tried), secondDraw);
     return candidate && address && { name: candidate.name, address, by: 'load', version };
   }
   const shares = eligible.map((candidate) => ({ ...candidate, weight: weightNow(candidate) }));

@@ -115,8 +115,9 @@ export function pinByLink(
   const [present] = link.find(request, moment.nowMs);
   if (open.some((one) => one.name === present?.names)) return [];
   const offered = open.filter(isOffered);
-  const upstream = chooseByLoad(offered, [moment.draws[0], moment.draws[1]]) ?? open[0];
-  const address = upstream && leastBusy(upstream.addresses, moment.draws[2]);
+  const [firstDraw, secondDraw, addressDraw] = moment.draws;
+  const upstream = chooseByLoad(offered, [firstDraw, secondDraw]) ?? open[0];
+  const address = upstream && leastBusy(upstream.addresses, addressDraw);
   if (!upstream || !address) return null;
   return [link.renew(request, { name: upstream.name, address: address.tag }, moment) ?? []].flat();
 }

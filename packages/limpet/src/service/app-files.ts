@@ -112,6 +112,22 @@ type IsOutsideGit = (path: string) => boolean;
 /** Whether git ignores all that a folder has. */
 type IsIgnored = (folder: string) => boolean;
 
+/** Users may upload scripts to public/uploads, but src/uploads has the code that takes them. */
+function isServedUploadFolder(path: string): boolean {
+  const above = dirname(path);
+  return (above === '.' || /(?:public|static)$/.test(above)) && plainUploadsPattern.test(basename(path));
+}
+
+/** Whether the folder's name or its files suggest uploads or a database. */
+function looksLikeData(root: string, path: string, isIgnored: IsIgnored): boolean {
+  const [name, above, whole] = [basename(path), dirname(path), join(root, path)];
+  const isAtTop = above === '.';
+  // A build may fill an ignored folder such as public, also with avatars or a page called photo-upload. Sharing would freeze these.
+  if (isUploadFolder(whole) && (isAtTop || plainUploadsPattern.test(name) || !isIgnored(above))) return true;
+  // Further down, a name such as db or files is more often a part of the code.
+  return isDatabaseFolder(whole) || (isAtTop && dataFolderPattern.test(name));
+}
+
 /**
  * Whether the app writes its data into this folder. A served folder called uploads counts unless git tracks code in it. Any other that looks
  * like data counts only if it has no code, and git tracks nothing in it.
@@ -123,17 +139,9 @@ function isDataFolder(
   isOutsideGit: IsOutsideGit,
   isIgnored: IsIgnored,
 ): boolean {
-  const [name, above, whole] = [basename(path), dirname(path), join(root, path)];
-  const isAtTop = above === '.';
-  const trackedInside = (): readonly string[] => tracked.filter((file) => isInside(file, path));
-  // Users may upload scripts to public/uploads, but src/uploads has the code that takes them.
-  const isServed = isAtTop || /(?:public|static)$/.test(above);
-  if (isServed && plainUploadsPattern.test(name)) return !trackedInside().some((file) => sourcePattern.test(file));
-  // A build may fill an ignored folder such as public, also with avatars or a page called photo-upload. Sharing would freeze these.
-  const hasUploads = isUploadFolder(whole) && (isAtTop || plainUploadsPattern.test(name) || !isIgnored(above));
-  // Further down, a name such as db or files is more often a part of the code.
-  const looksLikeData = hasUploads || isDatabaseFolder(whole) || (isAtTop && dataFolderPattern.test(name));
-  return looksLikeData && trackedInside().length === 0 && !hasSource(whole) && isOutsideGit(path);
+  if (isServedUploadFolder(path)) return !tracked.some((file) => isInside(file, path) && sourcePattern.test(file));
+  if (!looksLikeData(root, path, isIgnored)) return false;
+  return !tracked.some((file) => isInside(file, path)) && !hasSource(join(root, path)) && isOutsideGit(path);
 }
 
 interface FoundFiles {

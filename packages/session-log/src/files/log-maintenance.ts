@@ -42,7 +42,12 @@ interface MaintainedParts {
   readonly whenDurable: (done: (isDurable: boolean) => void) => void;
 }
 
-/** Compacts this process's log, frees the logs of workers that have ended, and restores deleted files. */
+/**
+ * Compacts this process's log, frees the logs of workers that have ended, and restores deleted files.
+ *
+ * A segment is _freed_ when a worker has emptied its file, because no session needs it any more. An entry of the index is _void_ if it
+ * points into a freed segment. A worker _withholds_ its state, and so releases no view, while files of its log are missing.
+ */
 export class LogMaintenance {
   readonly #parts: MaintainedParts;
   readonly #compaction: Compaction;
@@ -67,12 +72,12 @@ export class LogMaintenance {
     this.#notesIn[0].add(segment);
   }
 
-  /** Voids what was read in freed segments (`LogSet.dropFreed`). */
+  /** Notes which segments of former workers are freed, so that the entries that point into them count as void. */
   dropFreed(isMember: (name: string) => boolean): void {
     this.#parts.logs.dropFreed(isMember);
   }
 
-  /** Does about `bytesMax` of work to remove the index entries whose segments are gone, and returns true if there may be more. */
+  /** Does about `bytesMax` of work to remove void entries from the index, and returns true if there may be more. */
   forgetVoid(bytesMax: number): boolean {
     const { index, logs, log } = this.#parts;
     if (this.#voidScan?.isDone !== false) {

@@ -8,6 +8,9 @@ export const deathReportMs = 10_000;
 /** Reports kept for `status`. */
 const reportsMax = 20;
 
+/** What a report waits for: the probe's result, the end of the takeover, and the node's return. */
+type AwaitedEvent = 'probe' | 'takeover' | 'return';
+
 interface OpenReport {
   readonly draft: { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
   readonly provenAt: number;
@@ -18,9 +21,9 @@ interface OpenReport {
   isCountable: boolean;
   readonly final: Deferred<DeathReport>;
   readonly timer: NodeJS.Timeout;
-  isProbing: boolean;
-  isSettled: boolean;
-  isReturnKnown: boolean;
+  /** The report is complete when this is empty. */
+  readonly awaited: Set<AwaitedEvent>;
+  /** `final` has resolved, which it does after `deathReportMs` even if the report is not complete. */
   isGiven: boolean;
 }
 
@@ -57,6 +60,9 @@ export class DeathReports {
   /** `final` resolves when every figure is known, or after `deathReportMs`. */
   open(proven: ProvenDeath): { readonly report: DeathReport; readonly final: Promise<DeathReport> } {
     const { death, view, provenAt, signalAt, hasBuddies, probe } = proven;
+    const awaited = new Set<AwaitedEvent>(['return']);
+    if (probe !== null) awaited.add('probe');
+    if (hasBuddies) awaited.add('takeover');
     const open: OpenReport = {
       draft: {
         node: death.node,
@@ -83,14 +89,12 @@ export class DeathReports {
       isCountable: proven.hadTakenOver,
       final: defer(),
       timer: setTimeout(() => this.#give(open), deathReportMs),
-      isProbing: probe !== null,
-      isSettled: !hasBuddies,
-      isReturnKnown: false,
+      awaited,
       isGiven: false,
     };
     void probe?.then((isServed) => {
       if (!this.#open.has(open)) return;
-      open.isProbing = false;
+      awaited.delete('probe');
       if (isServed) open.draft.servedAfterMs = msSince(signalAt ?? provenAt);
       this.#finishIfComplete(open);
     });
@@ -115,7 +119,7 @@ export class DeathReports {
     return this.#unsettledIn(view).flatMap((open) => {
       const { draft, took, isCountable, reportedSessions } = open;
       const counted = sumOf(Object.values(took)) + (draft.lost ?? 0);
-      open.isSettled = true;
+      open.awaited.delete('takeover');
       draft.took = took;
       draft.sessions = isCountable ? counted : Math.max(counted, reportedSessions ?? 0);
       draft.copiesAfterMs = msSince(open.provenAt);
@@ -130,7 +134,7 @@ export class DeathReports {
       draft.node === node && incarnation > draft.incarnation && draft.backAfterMs === null;
     for (const open of this.#open) {
       if (!isBack(open.draft)) continue;
-      open.isReturnKnown = true;
+      open.awaited.delete('return');
       open.draft.backAfterMs = msSince(open.provenAt);
       this.#finishIfComplete(open);
     }
@@ -147,9 +151,9 @@ export class DeathReports {
   stopAwaiting(node: string): void {
     for (const open of this.#open) {
       if (open.draft.node !== node) continue;
-      open.isReturnKnown = true;
+      open.awaited.delete('return');
       // Nobody takes its sessions over meanwhile.
-      open.isSettled ||= open.draft.successor === 'next-worker';
+      if (open.draft.successor === 'next-worker') open.awaited.delete('takeover');
       this.#finishIfComplete(open);
     }
   }
@@ -161,22 +165,24 @@ export class DeathReports {
   }
 
   #unsettledIn(view: ViewNumber): readonly OpenReport[] {
-    return [...this.#open].filter(({ isSettled, draft }) => !isSettled && compareViews(view, draft.view) >= 0);
+    return [...this.#open].filter(
+      ({ awaited, draft }) => awaited.has('takeover') && compareViews(view, draft.view) >= 0,
+    );
   }
 
   #finishIfComplete(open: OpenReport): void {
-    if (open.isProbing || !open.isSettled || !open.isReturnKnown) return;
+    if (open.awaited.size > 0) return;
     open.draft.complete = true;
     this.#open.delete(open);
     this.#give(open);
   }
 
   #give(open: OpenReport): void {
-    const { draft, timer, final, reportedSessions, isSettled } = open;
+    const { draft, timer, final, reportedSessions, awaited } = open;
     open.isGiven = true;
     clearTimeout(timer);
     // The worker may have got its first sessions since its last report.
-    draft.sessions ??= isSettled ? reportedSessions : reportedSessions || null;
+    draft.sessions ??= awaited.has('takeover') ? reportedSessions || null : reportedSessions;
     final.resolve({ ...draft });
   }
 }
