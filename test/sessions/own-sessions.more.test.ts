@@ -2,7 +2,7 @@ import { Agent } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, fetchOnce, keptConnections } from '../support/client.ts';
-import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 
 const app = fileURLToPath(new URL('../fixtures/own-sessions-app.mjs', import.meta.url));
@@ -67,6 +67,25 @@ test('an app with its own sessions: socket.io without cookies, over two balancer
       const url = new URL(`/socket.io/?EIO=4&transport=polling&t=${poll}&sid=${sid}`, cluster.url);
       expect(await fetchOnce(url, { agent: new Agent() })).toMatchObject({ status: 200, body: node });
     }
+  }
+});
+
+test('keeps a SignalR client without cookies at the node with which it has negotiated without a query', async () => {
+  for (let client = 0; client < 20; client++) {
+    const { connectionId } = JSON.parse((await newUser().post('/hub/negotiate')).body);
+    expect((await newUser().get(`/hub?id=${connectionId}`)).status).toBe(200);
+  }
+});
+
+test("gives the cookie of an app's nodes the domain of --stickiness, and follows it on a subdomain", async () => {
+  const own = await startCluster({ app, nodes: 2, flags: ['--stickiness', 'insert;domain=example.org'] });
+  for (let user = 0; user < 20; user++) {
+    const client = new Client(own.url);
+    const first = await client.get('/uuid', { headers: { host: 'example.org', ...agentOf(user) } });
+    expect(first.headers['set-cookie']).toContainEqual(expect.stringMatching(/^limpet-.*; Domain=example\.org;/));
+    const second = await client.get('/uuid', { headers: { host: 'shop.example.org' } });
+    expect(second.body).toBe(first.body.replace(/1$/, '2'));
+    client.close();
   }
 });
 

@@ -52,8 +52,9 @@ describe('connection ids', () => {
   });
 
   test('reads only the bodies of handshakes', () => {
-    const targets = [polling, '/hub/negotiate?negotiateVersion=1', `${polling}&sid=a`, '/?sid=1', '/'];
-    expect(targets.filter((target) => opensConnection(requestOf(target), buffered))).toEqual(targets.slice(0, 2));
+    const targets = [polling, '/hub/negotiate?negotiateVersion=1', '/hub/negotiate'];
+    const others = [`${polling}&sid=a`, '/?sid=1', '/', '/negotiated', '/negotiate/terms'];
+    expect([...targets, ...others].filter((target) => opensConnection(requestOf(target), buffered))).toEqual(targets);
   });
 });
 

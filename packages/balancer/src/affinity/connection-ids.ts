@@ -26,14 +26,14 @@ const mcpIdleMs = 7 * 24 * 60 * 60_000;
 
 const idleMsOf = { 'engine.io': pollingIdleMs, mcp: mcpIdleMs, signalr: pollingIdleMs, sockjs: pollingIdleMs };
 
-const queryMarks = ['id=', 'Id=', 'ID=', 'ess', 'ESS', 'EIO=', '/negotiate?'];
+const queryMarks = ['id=', 'Id=', 'ID=', 'ess', 'ESS', 'EIO='];
 
 /**
  * False: the target names no connection and no session, and opens no connection. It allocates nothing, so that the balancer can ask it of
  * the received bytes of every request.
  */
 export function mayNameId(target: Pick<string, 'includes'>): boolean {
-  if (target.includes('/xhr') || target.includes('/eventsource')) return true;
+  if (target.includes('/xhr') || target.includes('/eventsource') || target.includes('/negotiate')) return true;
   if (target.includes('?')) for (const mark of queryMarks) if (target.includes(mark)) return true;
   return false;
 }
@@ -82,7 +82,9 @@ export const connectionOf = (request: AffinityRequest): ConnectionId | null =>
 /** Whether the start of the response body may contain the id of a new connection. */
 export function opensConnection(request: AffinityRequest, response: AffinityResponse): boolean {
   if (response.isEventStream === true) return true;
-  return request.isPlainTarget !== true && /[?&]EIO=|\/negotiate\?/.test(request.target) && !connectionOf(request);
+  return (
+    request.isPlainTarget !== true && /[?&]EIO=|\/negotiate(?:\?|$)/.test(request.target) && !connectionOf(request)
+  );
 }
 
 /** Reads the connection id from the start of a response body; null if it has none so far. */

@@ -14,11 +14,13 @@ import {
 } from './pin-cookie.ts';
 import type { CrossSiteScope, SetCookie } from './session-ids.ts';
 
+type NamePrefix = '' | '__Host-' | '__Secure-';
+
 /** A cookie with a valid signature. */
 interface Verified extends ReadPinCookie {
   readonly affinityKeys: readonly AffinityKey[];
-  /** It came under its `__Host-` name. */
-  readonly isSecure: boolean;
+  /** The prefix of the name under which it came. */
+  readonly prefix: NamePrefix;
 }
 
 const noAffinityKeys: readonly AffinityKey[] = [];
@@ -70,7 +72,7 @@ export class InsertedCookie {
 
   /**
    * The Set-Cookie line for a response from this endpoint; null if the client's cookie is up to date. A non-sliding cookie is rewritten
-   * only when its user moves, changes to TLS, or its scope or the signing key changes. `appCookies`: those that the response sets.
+   * only when its user moves, changes to TLS, its scope or the signing key changes, or it has a domain and the response sets `appCookies`.
    */
   renew(
     request: AffinityRequest,
@@ -81,12 +83,14 @@ export class InsertedCookie {
     const upstream = this.#tags.get(name);
     const [key] = this.#keys;
     if (upstream === undefined || key === undefined) return null;
-    const { lifeMs, isSliding } = this.#method;
+    const { lifeMs, isSliding, domain } = this.#method;
     const old = this.#read(request, nowMs);
     const isSame = old !== null && old.upstream === upstream && old.address === address;
     const scope = this.#scopeFor(request, old, appCookies);
-    const isCurrent = isSame && !old.isOldKey && old.isSecure === this.#isSecure(request) && old.scope === scope;
-    if (isCurrent && !(isSliding && lifeMs !== null)) return null;
+    const isCurrent = isSame && !old.isOldKey && old.prefix === this.#prefixFor(request) && old.scope === scope;
+    // A cookie does not show whether it was set before it had a domain. So it goes along with the app's cookies, as at a sign-in.
+    const isRepeated = (isSliding && lifeMs !== null) || (domain !== undefined && appCookies.length > 0);
+    if (isCurrent && !isRepeated) return null;
     const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
     // A user who moves gets a new nonce, because the pin table may redirect the old cookie away from this endpoint.
     const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
@@ -99,6 +103,7 @@ export class InsertedCookie {
       path: '/',
       httpOnly: true,
       secure,
+      ...(domain !== undefined && { domain }),
       ...(lifeMs !== null && { maxAge: Math.ceil((issuedMs + lifeMs - nowMs) / 1000) }),
       // Browsers refuse `None` without `Secure`, and take a cookie without either for `Lax`.
       ...((secure || site.sameSite !== 'none') && site),
@@ -137,36 +142,46 @@ export class InsertedCookie {
     return null;
   }
 
-  readonly #verifyPlain = (header: string) => this.#verify(header, false);
-  /** A user who began over plain HTTP has only the plain cookie. It comes last, because a sibling subdomain may have planted it. */
+  readonly #verifyPlain = (header: string) => this.#verify(header, '');
+  /**
+   * A user who came before the cookie had a domain has only the one for the host. A user who began over plain HTTP has only the plain cookie.
+   * That comes last, because a sibling subdomain may have planted it.
+   */
   readonly #verifySecure = (header: string) => [
-    ...this.#verify(header, true),
-    ...(this.#by === 'insert' ? this.#verify(header, false) : []),
+    ...(this.#method.domain === undefined ? [] : this.#verify(header, '__Secure-')),
+    ...this.#verify(header, '__Host-'),
+    ...(this.#by === 'insert' ? this.#verify(header, '') : []),
   ];
 
   #isSecure({ isSecure }: Pick<AffinityRequest, 'isSecure'>): boolean {
     return isSecure && this.#method.isPlain !== true;
   }
 
-  #verify(header: string, isSecure: boolean): readonly Verified[] {
+  #verify(header: string, prefix: NamePrefix): readonly Verified[] {
     const verified: Verified[] = [];
-    for (const text of readCookie(header, this.#nameFor({ isSecure }))) {
+    for (const text of readCookie(header, prefix + this.#name)) {
       const cookie = parsePinCookie(text, this.#keys);
       if (cookie === null) continue;
       const { upstream, address, issuedMs, nonce, scope, isOldKey } = cookie;
       const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
       const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;
       const affinityKeys = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
-      verified.push({ upstream, address, issuedMs, nonce, scope, isOldKey, affinityKeys, isSecure });
+      verified.push({ upstream, address, issuedMs, nonce, scope, isOldKey, affinityKeys, prefix });
     }
     // A browser keeps a partitioned cookie beside an unpartitioned one of the same name, and sends the older one first.
     const rankOf = ({ issuedMs, scope }: Verified): number => issuedMs + (scope === 'partitioned' ? 1 : 0);
     return verified.sort((a, b) => rankOf(b) - rankOf(a));
   }
 
-  /** Browsers accept a `__Host-` cookie only from this exact host over TLS, so a sibling subdomain cannot plant one. */
-  #nameFor = (request: Pick<AffinityRequest, 'isSecure'>): string =>
-    this.#isSecure(request) ? `__Host-${this.#name}` : this.#name;
+  /** Browsers accept a `__Host-` cookie only from this exact host over TLS, so a sibling subdomain cannot plant one. It can have no domain. */
+  #prefixFor(request: AffinityRequest): NamePrefix {
+    if (!this.#isSecure(request)) return '';
+    return this.#method.domain === undefined ? '__Host-' : '__Secure-';
+  }
+
+  #nameFor(request: AffinityRequest): string {
+    return this.#prefixFor(request) + this.#name;
+  }
 }
 
 const sites = {

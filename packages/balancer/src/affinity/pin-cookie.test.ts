@@ -104,6 +104,30 @@ test('uses one cookie for https and http with secure=off', () => {
   expect(site.send(browser).choice).toMatchObject({ name: first.to, by: 'insert' });
 });
 
+describe('an affinity cookie with a domain', () => {
+  const withDomain = { ...insert, domain: 'example.org' };
+
+  test.each([
+    ['http', /^limpet=[^;]+; Domain=example\.org; Path=\/; HttpOnly; SameSite=Lax$/],
+    ['https', /^__Secure-limpet=[^;]+; Domain=example\.org; Path=\/; HttpOnly; Secure; SameSite=Lax$/],
+  ])('is set once over %s, under a name that browsers accept with a domain', (protocol, line) => {
+    const site = new Site([withDomain]);
+    const browser = Object.assign(new Browser(), { isSecure: protocol === 'https' });
+    const first = site.send(browser);
+    expect(first.respond()).toEqual([expect.stringMatching(line)]);
+    const second = site.send(browser);
+    expect([second.choice, second.respond()]).toMatchObject([{ name: first.to, by: 'insert' }, []]);
+  });
+
+  test.each(['http', 'https'])('replaces the cookie for one host over %s, and keeps its user', (protocol) => {
+    const browser = Object.assign(new Browser(), { isSecure: protocol === 'https' });
+    const home = new Site([insert]).visit(browser);
+    const signIn = new Site([withDomain], { app: () => ({ setCookies: ['sid=1'] }) }).send(browser);
+    expect(signIn.choice).toMatchObject({ name: home, by: 'insert' });
+    expect(signIn.respond()).toEqual([expect.stringContaining('Domain=example.org')]);
+  });
+});
+
 test('keeps users when the signing key changes, and reissues their cookies', () => {
   const [old, next] = keys.macKeys;
   if (old === undefined || next === undefined) throw new Error('two keys are needed');

@@ -71,6 +71,11 @@ test('reads stickiness methods in order of preference, as lines or as objects', 
     { kind: 'hash', of: 'header', name: 'x-user' },
     { kind: 'hash', of: 'path', name: '' },
   ]);
+  expect(read('insert;domain=.example.org')).toEqual([{ ...insert, domain: '.example.org' }]);
+  for (const domain of ['example.org:80', '*.example.org', 'https://example.org', 'a..org', 'a.org\n', '-a.org'])
+    expect(resolve({ stickiness: { kind: 'insert', domain } }).problems).toEqual([
+      expect.stringContaining('a domain such as example.org'),
+    ]);
   expect(read('ip;bits4=24')).toEqual([{ kind: 'ip', idleMs: 10_800_000, bits4: 24, bits6: 64 }]);
   expect(read('ip;idle=0')).toMatchObject([{ idleMs: null }]);
   expect([read('none'), read([])]).toEqual([[], []]);

@@ -11,6 +11,10 @@ const cookieOf = <Default extends string | null>(byDefault: Default, means: stri
   effect,
 });
 
+/** RFC 6265, section 4.1.2.3: labels of a host name. Browsers ignore a leading dot. */
+const label = '[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?';
+const domainPattern = new RegExp(`^(?=.{1,253}$)\\.?${label}(?:\\.${label})*$`);
+
 /** A method of session affinity. */
 export interface StickinessKind {
   readonly means: string;
@@ -76,6 +80,13 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         'Name of that cookie. It gets the prefix __Host- over TLS, and a pool of `pools` appends its own name.',
         'After a change of name, all users count as new.',
       ),
+      domain: {
+        reader: text('<domain>', 'a domain such as example.org, without a port', domainPattern),
+        byDefault: null,
+        means: 'Domain attribute of the cookie, for sessions that span subdomains.',
+        effect:
+          'By default the cookie is for one host. With a domain, its prefix over TLS is `__Secure-` in place of `__Host-`.',
+      },
       life: {
         reader: durationOrNever(1000, year, 'a cookie that ends with the browser'),
         byDefault: '0',
@@ -102,13 +113,14 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
           "With `none`, the cookie is also Partitioned, so that it works in frames of other sites. Unless you choose `strict`, Limpet copies SameSite=None and Partitioned from the upstream's cookies. The cookie gets these two attributes only over TLS, and only while `secure` is on.",
       },
     },
-    ({ cookie, life, sliding, secure, sameSite }) => ({
+    ({ cookie, domain, life, sliding, secure, sameSite }) => ({
       kind: 'insert',
       cookie,
       lifeMs: life === 0 ? null : life,
       isSliding: sliding,
       sameSite,
       ...(!secure && { isPlain: true }),
+      ...(domain !== null && { domain }),
     }),
     ({ secure, sameSite }) =>
       !secure && sameSite === 'none' ? 'browsers accept sameSite=none only with secure' : null,

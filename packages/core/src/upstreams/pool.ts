@@ -54,6 +54,8 @@ export type Stickiness =
       readonly sameSite: 'strict' | 'lax' | 'none';
       /** The cookie has neither `Secure` nor `__Host-` over TLS, so that browsers also send it over plain HTTP. */
       readonly isPlain?: boolean;
+      /** Browsers send the cookie to this domain and all its subdomains. Absent: only to the host that has set it. */
+      readonly domain?: string;
     }
   /** The same value goes to the same upstream. `name`: of the cookie, header or query parameter. */
   | { readonly kind: 'hash'; readonly of: 'cookie' | 'header' | 'query' | 'path'; readonly name: string }
