@@ -26,7 +26,6 @@ export {
   currentExchange,
   currentRuntime,
   exchangeChannel,
-  loadedFrom,
   peersNow,
   randomRequestId,
   runInExchange,

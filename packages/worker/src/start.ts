@@ -9,7 +9,7 @@ import {
   type Rank,
   sipKey,
 } from '@limpet/core';
-import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
+import { contract, type Runtime, runtimeSymbol, version } from '@limpet/session';
 import { createSessionIdGenerator } from '@limpet/session-log';
 import { closeHighDescriptor, lowerHelperPriority, spareUnsentResponses } from '@limpet/transport';
 import { flushCompileCache } from '@limpet/transport/compile-cache';
@@ -223,7 +223,7 @@ function installRuntime(
   const runtime: Runtime = {
     contract,
     version,
-    path: loadedFrom,
+    path: import.meta.filename,
     node: run.node,
     engine: store.engine,
     cookieName,
@@ -472,7 +472,7 @@ const frontOf = (admission: AppRequestHandler, token: string | null, address: st
 function refuseSecondCopy(): void {
   const present: unknown = Reflect.get(globalThis, runtimeSymbol);
   if (present === undefined) return;
-  throw new LimpetError('LIMPET_TWO_COPIES', { runtime: (present as Runtime).path, app: loadedFrom });
+  throw new LimpetError('LIMPET_TWO_COPIES', { runtime: (present as Runtime).path, app: import.meta.filename });
 }
 
 function endAtStoreError(error: { readonly code?: string } | undefined): never {

@@ -25,7 +25,7 @@ function make() {
     advance: (ms: number) => {
       now += ms;
     },
-    stop: () => engine.stop(),
+    stop: () => {},
   };
 }
 
@@ -42,7 +42,7 @@ const nothing = {
 
 describe('the memory engine', () => {
   test('keeps the request log of a busy session within its bounds', () => {
-    const { engine, stop } = make();
+    const { engine } = make();
     const first = nextRequest();
     const held = engine.create(engine.mint(null), first);
     const requests = Array.from({ length: bounds.logEntriesMax + 50 }, () => nextRequest());
@@ -54,11 +54,10 @@ describe('the memory engine', () => {
     const entries = requests.map((request) => held.log.get(request) ?? null).filter((entry) => entry !== null);
     expect(entries).toHaveLength(bounds.logEntriesMax);
     expect(entries.filter((entry) => entry.response !== null)).toHaveLength(8);
-    stop();
   });
 
   test('keeps the tombstones of many logouts within their bound, and counts nothing else', () => {
-    const { engine, stop } = make();
+    const { engine } = make();
     for (let index = 0; index < tombstonesMax + 20; index += 1) {
       const request = nextRequest();
       const held = engine.create(engine.mint(null), request);
@@ -68,7 +67,25 @@ describe('the memory engine', () => {
       engine.close(held.id, request);
     }
     expect(engine.counts).toEqual({ sessions: 0, tombstones: tombstonesMax, running: 0, bytes: 0 });
-    stop();
+  });
+
+  test('neither lists nor counts expired sessions, and frees them at a later commit', () => {
+    const { engine, advance } = make();
+    const create = (): void => {
+      const request = nextRequest();
+      const held = engine.create(engine.mint(null), request);
+      engine.commit(held, request, { ...nothing, change: { set: new Map([['a', new Uint8Array(1)]]), remove: [] } });
+      engine.close(held.id, request);
+    };
+    const afterExpiry = <Result>(read: () => Result): Result => {
+      create();
+      advance(idleMs + 1);
+      return read();
+    };
+    expect(afterExpiry(() => [...engine.ids()])).toEqual([]);
+    expect(afterExpiry(() => engine.endAll('a', () => true))).toBe(0);
+    afterExpiry(create);
+    expect(engine.counts.sessions).toBe(1);
   });
 
   test('accepts the ids of an old key after a new one was added', () => {

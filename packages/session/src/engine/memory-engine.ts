@@ -51,12 +51,13 @@ export class MemoryEngine implements Engine {
   readonly #now: () => number;
   readonly #sessions = new Map<SessionId, OpenRecord>();
   readonly #tombstones = new Map<SessionId, OpenRecord>();
-  #timer: NodeJS.Timeout | undefined;
+  #sweptAt = 0;
   #cursor: MapIterator<OpenRecord> | null = null;
 
   constructor(options: MemoryEngineOptions) {
     this.#options = options;
-    this.#now = options.now ?? Date.now;
+    // Looked up at each call, because the fake timers of an app's tests replace `Date`.
+    this.#now = options.now ?? (() => Date.now());
   }
 
   /** `running`: requests that have not closed their session. `bytes`: the size of all attributes. */
@@ -67,8 +68,8 @@ export class MemoryEngine implements Engine {
     return { sessions: this.#sessions.size, tombstones: this.#tombstones.size, running, bytes };
   }
 
-  ids(): Iterable<SessionId> {
-    return this.#sessions.keys();
+  *ids(): Iterable<SessionId> {
+    for (const record of this.#sessions.values()) if (!this.#endIfExpired(record)) yield record.id;
   }
 
   mint(sibling: SessionId | null): SessionId {
@@ -106,7 +107,7 @@ export class MemoryEngine implements Engine {
       markReplaced(old, old.mark, commit, at - retryMs);
       this.#end(old);
     }
-    this.#timer ??= setInterval(() => this.#sweep(), sweepEveryMs).unref();
+    if (Math.abs(at - this.#sweptAt) >= sweepEveryMs) this.#sweep(at);
     return safe;
   }
 
@@ -132,17 +133,14 @@ export class MemoryEngine implements Engine {
 
   /** Ends all sessions whose encoded attribute matches, and returns their number. */
   endAll(attribute: string, matches: (value: Encoded) => boolean): number {
-    const before = this.#sessions.size;
+    let ended = 0;
     for (const record of this.#sessions.values()) {
       const value = record.attributes.get(attribute);
-      if (value !== undefined && matches(value)) this.#end(record);
+      if (value === undefined || !matches(value) || this.#endIfExpired(record)) continue;
+      this.#end(record);
+      ended += 1;
     }
-    return before - this.#sessions.size;
-  }
-
-  /** Ends the sweep. */
-  stop(): void {
-    clearInterval(this.#timer);
+    return ended;
   }
 
   #find(id: SessionId): OpenRecord | undefined {
@@ -164,14 +162,15 @@ export class MemoryEngine implements Engine {
     if (this.#tombstones.size > tombstonesMax) this.#tombstones.delete(oldest);
   }
 
-  #sweep(): void {
+  /** Commits drive it, since only they add sessions. In an app's tests, a timer would keep `runAllTimers()` from ending, or outlive Jest's realm. */
+  #sweep(now: number): void {
+    this.#sweptAt = now;
     this.#cursor ??= this.#sessions.values();
     for (let checked = 0; checked < sweepSlice && this.#cursor !== null; checked += 1) {
       const { value } = this.#cursor.next();
       if (value === undefined) this.#cursor = null;
       else this.#endIfExpired(value);
     }
-    const now = this.#now();
     for (const { id, running, touchedAt } of this.#tombstones.values())
       if (running.size === 0 && now - touchedAt >= retryMs) this.#tombstones.delete(id);
   }

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import type { ErrorCode, LimpetError, WarningCode } from '@limpet/core';
 
 /** The key of an error's callback that refuses its request. A global symbol, because the worker may have its own copy of this module. */
@@ -26,6 +27,17 @@ export function assignError(error: unknown, refuse: (error: LimpetError) => void
   };
   Object.defineProperty(error, refusal, { value });
   guardProcess();
+}
+
+/**
+ * Makes an error print as one line. For those that meet many requests at once, before any code of the app has run: frameworks log each of
+ * them, and its stack shows only Limpet.
+ */
+export function inOneLine<Thrown>(error: Thrown): Thrown {
+  if (!isOwnError(error)) return error;
+  const line = `${error.name} [${error.code}]: ${error.message}`;
+  error.stack = line;
+  return Object.defineProperty(error, inspect.custom, { value: () => line, configurable: true });
 }
 
 /** Runs `work`, and applies `assignError` to any error that it throws. */

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { format } from 'node:util';
 import express from 'express';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { UntypedSession } from '../request/request-harness.test-suite.ts';
@@ -194,6 +195,25 @@ test('refuses more waiters than the limit with 503, and serves the others', asyn
   clearInterval(pump);
   expect(given.filter((response) => response.startsWith('200'))).toHaveLength(waitersMax + 1);
   expect(await get('/n')).toBe(`200 ${waitersMax + 1}`);
+});
+
+test('gives a request that has waited too long an error that is logged as one line', async () => {
+  const setTimer = setTimeout;
+  vi.stubGlobal('setTimeout', (act: () => void, ms?: number, ...args: []) =>
+    setTimer(act, ms === waitMsDefault ? 1 : ms, ...args),
+  );
+  const app = express().use(session());
+  app.post('/', (req, res) => res.json(Object.assign(req.session, { n: 1 })));
+  app.get('/', lock(), () => {});
+  // Express 5 logs the error itself, and Express 4 its stack.
+  app.use(((error, _req, res, _next) => void res.json([format(error), error.stack])) as express.ErrorRequestHandler);
+  server = createServer(app).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const headers = { cookie: (await fetch(url, { method: 'POST' })).headers.get('set-cookie') ?? '' };
+  const refused = await Promise.any([fetch(url, { headers }), fetch(url, { headers })]);
+  const line = expect.stringMatching(/^LimpetError \[LIMPET_ROUTE_LOCKED\]: another request .*$/);
+  expect(await refused.json()).toEqual([line, line]);
 });
 
 test('reports an error when session() is not mounted before it', async () => {

@@ -1,7 +1,8 @@
 import type { ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
+import { queueMicrotask } from '../engine/deferral.ts';
 import type { SessionHandle } from '../engine/engine.ts';
-import { assignError } from '../engine/request-errors.ts';
+import { assignError, inOneLine } from '../engine/request-errors.ts';
 import { currentRuntime } from '../runtime/runtime.ts';
 import { requestSessionOf, type SessionMiddleware } from './middleware.ts';
 import { refuseRequest } from './refusal.ts';
@@ -56,7 +57,7 @@ export function lock(): SessionMiddleware {
       assignError(locked, (error) =>
         refuseRequest({ req, res, context, commit: () => session.commit(null, true) }, error),
       );
-      next(locked);
+      next(inOneLine(locked));
     };
     if (waiters.length >= waitersMax) return refuse();
     const from = performance.now();

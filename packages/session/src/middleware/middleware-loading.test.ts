@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { SessionHandle } from '../engine/engine.ts';
 import { nextRequest } from '../engine/engine-compliance.test-suite.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
-import { contract, loadedFrom, runtimeSymbol, version, type WorkerRequestContext } from '../runtime/runtime.ts';
+import { contract, runtimeSymbol, version, type WorkerRequestContext } from '../runtime/runtime.ts';
 import { markBegun, session } from './middleware.ts';
 
 afterEach(() => {
@@ -38,7 +38,7 @@ function arrive({ isOver = false, isOfSocket = false } = {}) {
     participant: null,
     isOver,
   };
-  const runtime = { contract, version, path: loadedFrom, node: 'n1', engine, cookieName: 'limpet', headerName: null };
+  const runtime = { contract, version, path: 'worker', node: 'n1', engine, cookieName: 'limpet', headerName: null };
   Object.assign(globalThis, {
     [runtimeSymbol]: { ...runtime, contextOf: () => context, placement: () => null, diedAgoMs: () => null },
   });

@@ -219,7 +219,7 @@ describe('the options and the runtime of session()', () => {
     const holder = globalThis as { [runtimeSymbol]?: unknown };
     try {
       holder[runtimeSymbol] = { contract, version: '9.9.9', path: '/other/limpet' };
-      expect(problems({})).toContain(`9.9.9 (/other/limpet) and ${release.version} (`);
+      expect(problems({})).toContain(`9.9.9 (/other/limpet) and ${release.version};`);
       holder[runtimeSymbol] = { contract: 2, version, path: '/other/limpet' };
       expect(problems({})).toContain('/other/limpet');
     } finally {

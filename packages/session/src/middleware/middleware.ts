@@ -24,7 +24,7 @@ import {
   unloadedBy,
   type Verdict,
 } from '../engine/engine.ts';
-import { assignError, warnOnce } from '../engine/request-errors.ts';
+import { assignError, inOneLine, warnOnce } from '../engine/request-errors.ts';
 import type { ResponseHooks, SessionIdUpdate } from '../request/facade.ts';
 import { declareSchema, isReadable, type WantedIdleTimeout } from '../request/hidden-attributes.ts';
 import { RequestSession } from '../request/request-session.ts';
@@ -234,7 +234,7 @@ class HttpSession implements ResponseHooks, Participant {
         if (!isWanted()) return;
         this.#attach(null).fail(unloadedBy(error, begun in this.#req && !isSafe(this.#req.method ?? '')));
         assignError(error, this.refuse);
-        next(error);
+        next(inOneLine(error));
       },
     );
   }

@@ -56,7 +56,7 @@ export function refuseRequest({ req, res, context, commit }: FailedRequest, erro
 
 export function warnUncaught({ code, message, stack = '' }: LimpetError): void {
   const warning = `the app has not caught an error of req.session, so its request was refused: ${message}. Catch it where the session is changed`;
-  warnOnce(code, warning, stack.slice(stack.indexOf('\n    at ') + 1));
+  warnOnce(code, warning, /^ {4}at .*/ms.exec(stack)?.[0]);
 }
 
 /** How long the rest of a request is read after Limpet has responded to it. */

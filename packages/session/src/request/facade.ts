@@ -8,6 +8,7 @@ import {
 } from '@limpet/core';
 import { assertCopyable } from '../codec/codec.ts';
 import type { ResponseCookie, SessionCookie } from '../cookie/session-cookie.ts';
+import { nextTick } from '../engine/deferral.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 import { assignError, orRefuse } from '../engine/request-errors.ts';
 import { schemaAttribute } from './hidden-attributes.ts';
@@ -158,10 +159,10 @@ function respond(
     return done;
   }
   new Promise<void>((resolve) => resolve(work())).then(
-    () => process.nextTick(callback),
+    () => nextTick(callback),
     (error: Error) => {
       assignError(error, refuse);
-      process.nextTick(callback, error);
+      nextTick(callback, error);
     },
   );
   return facade;

@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { channel, subscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { fileURLToPath } from 'node:url';
 import {
   type Encoded,
   type IdempotencyDigests,
@@ -177,9 +176,6 @@ export const version = '0.1.0';
 /** The version of the interface between runtime and middleware. */
 export const contract = 1;
 
-/** The file that this copy was loaded from, for LIMPET_TWO_COPIES. */
-export const loadedFrom: string = fileURLToPath(import.meta.url);
-
 /** Session timeouts outside a cluster. */
 const idleMsDefault = 30 * 60_000;
 const absoluteMsDefault = 12 * 60 * 60_000;
@@ -196,7 +192,8 @@ export function currentRuntime(): Runtime | null {
   if (runtime.contract !== contract || runtime.version !== version) {
     throw new LimpetError('LIMPET_TWO_COPIES', {
       runtime: `${runtime.version} (${runtime.path})`,
-      app: `${release.version} (${loadedFrom})`,
+      // The stack names this copy's file. Jest could not load a module that asks `import.meta` for it.
+      app: release.version,
     });
   }
   checked = runtime;

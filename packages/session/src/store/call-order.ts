@@ -1,4 +1,5 @@
 import { type SessionId, TransientMap } from '@limpet/core';
+import { setImmediate } from '../engine/deferral.ts';
 
 /** Whoever makes store calls: a request, or all code outside of requests. */
 export interface Caller {

@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { LimpetError, type SessionId } from '@limpet/core';
+import { setImmediate } from '../engine/deferral.ts';
 import { type Engine, gone } from '../engine/engine.ts';
 import { warnOnce } from '../engine/request-errors.ts';
 import { checkSchemaOptions } from '../middleware/options.ts';

@@ -1,7 +1,8 @@
 import { IncomingMessage } from 'node:http';
 import { type Encoded, LimpetError, type SessionId, TransientMap } from '@limpet/core';
+import { setImmediate } from '../engine/deferral.ts';
 import { type SessionHandle, safe, unloadedBy, type Verdict } from '../engine/engine.ts';
-import { assignError, warnOnce } from '../engine/request-errors.ts';
+import { assignError, inOneLine, warnOnce } from '../engine/request-errors.ts';
 import { toTimeOfDay } from '../engine/time-of-day.ts';
 import { warnUncaught } from '../middleware/refusal.ts';
 import { assertReadable, isReadable } from '../request/hidden-attributes.ts';
@@ -248,7 +249,7 @@ export class SessionStore implements RequestStore {
     const opened: StoreCallback<StoredSession | null> = (error, session) => {
       // Nothing has run, so the balancer may retry the request on another node.
       if (error) request.failed(null, unloadedBy(error), true);
-      callback(error, session);
+      callback(inOneLine(error), session);
     };
     const call: Lookup = () => this.#onSession(request, id, withFallback(read, fallback));
     this.rules.defer(() => this.#call(request, call, opened, atOnce));
