@@ -1,26 +1,16 @@
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
 import { publint } from 'publint';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { registryEnv, runCommand } from '../support/command.ts';
 import { readmeApp } from '../support/docs/readme-app.ts';
 import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { folderForFile, install, pack } from './tarball.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -30,23 +20,15 @@ const forms: readonly (readonly [string, string])[] = [
   ['app.cjs', readmeApp.replaceAll(/^import (.+) from (.+);$/gm, 'const $1 = require($2);')],
 ];
 
-const base = mkdtempSync(join(tmpdir(), 'limpet-package-'));
-afterAll(() => rmSync(base, { recursive: true, force: true, maxRetries: 5 }));
+const base = folderForFile();
 /** An empty folder in which the tarball was installed, with express. */
 const folder = join(base, 'empty');
 let tarball = '';
 
 beforeAll(async () => {
-  const packed = await runCommand('npm', ['run', '--silent', 'pack', '--', '--out', base], {
-    folder: root,
-    timeoutMs: 240_000,
-  });
-  expect([packed.code, packed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
-  tarball = join(base, readdirSync(base).find((name) => name.endsWith('.tgz')) ?? 'no tarball');
+  tarball = await pack(base);
   mkdirSync(folder);
-  const install = ['install', '--no-fund', '--no-audit', tarball];
-  const installed = await runCommand('npm', install, { folder, env: registryEnv, timeoutMs: 240_000 });
-  expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
+  await install(folder, [tarball]);
 }, 500_000);
 
 const bytesIn = (path: string): number =>
@@ -71,13 +53,8 @@ test('package: publint has nothing to say, and the types are not wrong', async (
   expect((await publint({ pack: { tarball: data.buffer }, strict: true })).messages).toEqual([]);
   const checked = await checkPackage(createPackageFromTarballData(data));
   if (!checked.types) throw new Error('the package has no types');
-  const problems = checked.problems.filter(
-    (problem) =>
-      // Every Node that Limpet supports loads ES modules by `require`; the compiler of the next test knows.
-      problem.kind !== 'CJSResolvesToESM' &&
-      // The way before `exports`, which TypeScript 7 has no more.
-      !('resolutionKind' in problem && problem.resolutionKind === 'node10'),
-  );
+  // The package has no CommonJS build, as docs/exports.md says.
+  const problems = checked.problems.filter(({ kind }) => kind !== 'CJSResolvesToESM');
   expect(problems).toEqual([]);
   expect(Object.keys(checked.entrypoints)).toContain('./cluster');
 });
@@ -120,18 +97,18 @@ test('package: its types hold for ES modules and CommonJS, as Node and as bundle
 });
 
 test('package: installed with express, it loads both ways, is started by npx, and survives a kill', async () => {
-  const install = ['install', '--no-fund', '--no-audit', 'express'];
-  const installed = await runCommand('npm', install, { folder, env: registryEnv, timeoutMs: 180_000 });
-  expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
+  await install(folder, ['express']);
 
   // Those that need nothing of their framework but its types.
   const entries = [
     'broadcast',
     'cluster',
+    'errors',
     'express-session',
     'fastify',
     'fastify-session',
     'hono',
+    'jobs',
     'koa',
     'next',
     'request',
@@ -142,12 +119,7 @@ test('package: installed with express, it loads both ways, is started by npx, an
     expect([load, loaded.code, loaded.stderr]).toEqual([load, 0, '']);
   }
 
-  const added = await runCommand('npm', [...install, 'express-session'], {
-    folder,
-    env: registryEnv,
-    timeoutMs: 180_000,
-  });
-  expect(added.code).toBe(0);
+  await install(folder, ['express-session']);
   for (const [name, text] of forms) {
     writeFileSync(join(folder, name), text);
     const cluster = await startCluster({

@@ -5,8 +5,9 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
-import { enterSession, type Session, type SessionOptions, session } from '@limpet/session';
-import type { MiddlewareHandler } from 'hono';
+import { currentRuntime, enterSession, type Session, type SessionOptions, session } from '@limpet/session';
+import type { Context, MiddlewareHandler } from 'hono';
+import { StandInExchange } from './stand-in-exchange.ts';
 
 declare module 'hono' {
   interface ContextVariableMap {
@@ -19,16 +20,14 @@ export type { Session, SessionOptions } from '@limpet/session';
 
 /** What @hono/node-server gives to the app. */
 interface NodeBindings {
-  readonly incoming?: IncomingMessage & { session?: Session };
-  readonly outgoing?: ServerResponse;
+  readonly incoming: IncomingMessage & { session?: Session };
+  readonly outgoing: ServerResponse;
 }
 
-/** Gives every request its session. Options are those of `session()`. */
+/** Gives every request its session. Options are those of `session()`. Without a cluster, it also serves `app.request()`, as in a test. */
 export function limpetSession(options?: SessionOptions): MiddlewareHandler {
-  const enter = session(options);
-  return async (c, next) => {
-    const { incoming, outgoing } = (c.env ?? {}) as NodeBindings;
-    if (incoming === undefined || outgoing === undefined) throw new LimpetError('LIMPET_HONO_SERVER');
+  const middleware = session(options);
+  const enter = (c: Context, { incoming, outgoing }: NodeBindings): Promise<void> => {
     // `regenerate` and `destroy` put another session on the request, and the variable follows.
     let shown = incoming.session;
     Object.defineProperty(incoming, 'session', {
@@ -40,7 +39,27 @@ export function limpetSession(options?: SessionOptions): MiddlewareHandler {
         c.set('session', next);
       },
     });
-    await enterSession(enter, incoming, outgoing);
-    await next();
+    return enterSession(middleware, incoming, outgoing);
+  };
+  return async (c, next) => {
+    if (hasBindings(c.env)) {
+      await enter(c, c.env);
+      return next();
+    }
+    // In a worker, such a session would be in no store.
+    if (currentRuntime() !== null) throw new LimpetError('LIMPET_HONO_SERVER');
+    if (c.get('session') !== undefined) return next();
+    const response = await new StandInExchange(c.req.raw).run(async (exchange) => {
+      await enter(c, exchange);
+      await next();
+      return c.finalized ? c.res : undefined;
+    });
+    if (response === undefined) return;
+    // Hono would copy the headers of the former response over those of the new one.
+    c.res = undefined;
+    c.res = response;
   };
 }
+
+const hasBindings = (env: Partial<NodeBindings> | null | undefined): env is NodeBindings =>
+  env?.incoming !== undefined && env.outgoing !== undefined;

@@ -67,8 +67,14 @@ shared[key] ??= new Map();
 const channelsByTopic = shared[key];
 const channels = new WeakMap<SocketServer, ServerChannel>();
 
+/** socket.io's types demand the static members of `Adapter` too. */
+export type AdapterClass = (new (
+  namespace: NamespaceLike,
+) => library.ClusterAdapter) &
+  Omit<typeof library.Adapter, 'prototype'>;
+
 /** The adapter class, for any number of socket.io servers. */
-export const adapterOver = (peers: Peers | null): (new (namespace: NamespaceLike) => library.ClusterAdapter) =>
+export const adapterOver = (peers: Peers | null): AdapterClass =>
   class extends PeerAdapter {
     constructor(namespace: NamespaceLike) {
       const server: SocketServer = Reflect.get(namespace, 'server');
