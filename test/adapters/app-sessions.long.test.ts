@@ -100,6 +100,14 @@ describe('an app whose sessions are not kept', () => {
 });
 
 describe('an app with a store of its choice', () => {
+  test.each([
+    ['randomUUID()', true],
+    ["['the new one', 'the old one']", false],
+  ])('with the secret %s is warned: %s', async (secret, isWarned) => {
+    const cluster = await startApp({ options: `store: new Database(), secret: ${secret}`, nodes: 2 });
+    expect((await operate(cluster, 'status')).includes('with different secrets')).toBe(isWarned);
+  });
+
   test('keeps that store and its ids, and gets neither a promise nor a warning', async () => {
     const cluster = await startApp({ options: 'store: new Database()' });
     const user = new Client(cluster.url);

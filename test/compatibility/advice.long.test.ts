@@ -86,6 +86,23 @@ test('runs the start script if no app is named, and says only at the first start
   expect(notes).toEqual([true, false]);
 });
 
+test('keeps the note that nodes share no variables for the first start that succeeds', async () => {
+  const folder = folderWith({ 'app.cjs': `if (!process.env.SHOP_KEY) throw new Error('no key'); ${site}` });
+  await expect(startCluster({ folder, app: 'app.cjs', nodes: 2 })).rejects.toThrow('no key');
+  const cluster = await startCluster({ folder, app: 'app.cjs', nodes: 2, env: { SHOP_KEY: '1' } });
+  expect(cluster.output()).toContain('share no variables');
+});
+
+test("advises Limpet's adapter, and not --wait-ready, if socket.io's cluster adapter calls process.send", async () => {
+  const folder = folderWith({
+    'chat/node_modules/@socket.io/cluster-adapter/index.js': 'exports.createAdapter = () => process.send({});',
+    'chat/app.cjs': `require('@socket.io/cluster-adapter').createAdapter(); ${site}`,
+  });
+  const cluster = await startCluster({ folder, app: 'chat/app.cjs', nodes: 1, waitReady: false });
+  await printed(cluster, 'use the adapter of limpet/socket.io');
+  expect(cluster.output()).not.toContain('--wait-ready');
+});
+
 test('--watch restarts nothing for the JSON files that the app writes, renames or deletes', async () => {
   const folder = folderWith({
     'sessions/old.json': '{}',

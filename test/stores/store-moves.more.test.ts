@@ -89,7 +89,9 @@ describe('a cluster that changes its store', () => {
     const site = new Site();
     await site.start();
     await site.signIn('ann');
-    await expect(site.start(urlOf({ port: await reservePort() }))).rejects.toThrow('cannot be carried over');
+    await expect(site.start(urlOf({ port: await reservePort() }))).rejects.toThrow(
+      /cannot be carried over.*; check that the server is running/,
+    );
     await site.start();
     expect(await site.signedIn()).toEqual(['ann']);
   });

@@ -23,7 +23,9 @@ async function waitForHealth({ url, adminUrl }: SpawnedCluster, wanted: number):
 describe.skipIf(!hasProgram('redis-server'))('a machine that cannot use its Redis', () => {
   test('does not start with a wrong password', async () => {
     const redis = await forTest(startRedis(['--requirepass', 'right']));
-    await expect(start(urlOf(redis, ':wrong@'))).rejects.toThrow(/LIMPET_STORE_SETUP.*WRONGPASS/);
+    await expect(start(urlOf(redis, ':wrong@'))).rejects.toThrow(
+      /LIMPET_STORE_SETUP.*WRONGPASS.*check the URL and its password/,
+    );
   });
 
   test('starts while Redis is not up, and fails its health checks', async () => {

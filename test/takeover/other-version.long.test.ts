@@ -12,7 +12,7 @@ import { waitUntil } from '../support/wait-until.ts';
 /** An argument for node: limpet takes itself for version 0.0.9. */
 const asOlder = (contract: number): string =>
   `--import=${new URL(`../fixtures/as-older-limpet.mjs?contract=${contract}`, import.meta.url).href}`;
-const names = new RegExp(`limpet 0.0.9 runs in .*, and this is ${release.version}, .*\`limpet stop\``);
+const names = new RegExp(`limpet 0.0.9 runs in .*, and this is ${release.version}, .*limpet stop\``);
 
 /** A cluster of limpet 0.0.9, with the session of somebody who has counted to 1. */
 async function startOlder(): Promise<{ readonly older: SpawnedCluster; readonly id: string }> {
@@ -51,7 +51,7 @@ test('an older version runs: commands and starts name it and change nothing, sto
 test('processes of an older version without their supervisor: a start names them and leaves them, stop ends them, their sessions go on', async () => {
   const { older, id } = await startOlder();
   await killSupervisor(older);
-  const left = '`limpet start` of version 0.0.9 takes them over';
+  const left = 'limpet start` of version 0.0.9 takes them over';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 1, output: expect.stringContaining(left) });
   const pids = older.pids();
   // The processes themselves say which version started them.

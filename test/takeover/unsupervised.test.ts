@@ -43,7 +43,7 @@ describe('a cluster', () => {
     const { stderr } = await command('status');
     expect(stderr).toMatch(/LIMPET_UNSUPERVISED/);
     expect(stderr).toMatch(/n1 \d+/);
-    const promisesTakeover = stderr.includes(`\`limpet start\` of version ${release.version} takes them over`);
+    const promisesTakeover = stderr.includes(`limpet start\` of version ${release.version} takes them over`);
     expect(promisesTakeover).toBe(process.platform === 'linux');
     const left = await command('status', '--json');
     expect(left.code).toBe(1);

@@ -57,7 +57,7 @@ test('finds the cluster from a subfolder, and lists the nodes when kill names no
   });
   expect(await runLimpet(['kill'], { folder })).toMatchObject({
     code: 2,
-    stderr: expect.stringMatching(/`limpet kill n1`\. The nodes are n1 \(\d+ sessions?\), n2 /),
+    stderr: expect.stringMatching(/limpet kill n1`\. The nodes are n1 \(\d+ sessions?\), n2 /),
   });
 });
 

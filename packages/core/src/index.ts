@@ -22,6 +22,7 @@ export { deriveKey, digest, hashText, putWord, wordAt } from './base/siphash.ts'
 export * from './base/unreachable.ts';
 export * from './base/user-text.ts';
 export * from './errors/errors.ts';
+export { storeRemedyOf } from './errors/repository-errors.ts';
 export * from './errors/warnings.ts';
 export * from './http/headers.ts';
 export * from './http/idempotency-key.ts';

@@ -39,7 +39,7 @@ test('prints the version and the help on standard output, and exits 0', () => {
 test.each([
   ['start app.mjs -p 3000', 'unknown option -p: did you mean --port?'],
   ['start app.mjs -i 4', 'unknown option -i: did you mean --nodes?'],
-  ['start app.mjs -d', 'use `limpet service install`, or `nohup limpet start … &`'],
+  ['start app.mjs -d', 'limpet service install`, or `nohup '],
   ['start app.mjs -x', 'unknown option -x ['],
   ['start app.mjs --preset dev', 'did you mean development?'],
   ['logs -n 5', 'did you mean --lines?'],

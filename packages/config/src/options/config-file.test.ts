@@ -33,6 +33,18 @@ test('reports every mistake of a YAML file with its line', async () => {
   await expect(read('limpet.config.yaml', 'port: !!binary x\n')).rejects.toThrow(/cannot be used: .*binary/);
 });
 
+test.each([
+  'store: redis://:hunter2@host?prefix=shop:\n',
+  'store: redis://:hunter2@host?prefix=shop:\nnodes: 2\n',
+  'responseHeader: X-Frame-Options: DENY\n',
+  'app: @shop/server\n',
+  'pools:\n  shop:\n    hosts: [*.example.org]\n',
+])('advises quotes for the YAML %j, and does not show its password', async (text) => {
+  const error = await read('limpet.config.yaml', text).catch(String);
+  expect(error).toMatch(/at line \d.* in quotes/);
+  expect(error).not.toContain('hunter2');
+});
+
 test('refuses YAML aliases that expand without bound', async () => {
   const levels = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   const lines = levels.map((name, at) => {

@@ -2,6 +2,7 @@ import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
+import type { ErrorCode } from 'yaml';
 import { findLine, type KeyPosition } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
 import { readText } from './text-files.ts';
@@ -121,17 +122,29 @@ async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
   throw refuse(path, 'its name must end in .yaml, .json or .mjs');
 }
 
+const yamlRemedies: { readonly [Code in ErrorCode]?: string } = {
+  DUPLICATE_KEY: ': keep one of the two',
+  BLOCK_AS_IMPLICIT_KEY:
+    ': put the value in quotes if it ends with a colon, or has one before a space; otherwise check the indentation',
+  BAD_SCALAR_START: ': put the value in quotes',
+};
+
 async function parseYaml(text: string): Promise<ParsedConfig> {
   // The parser is loaded only when there is a YAML file.
-  const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
+  const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument, visit } = await import('yaml');
   const lines = new LineCounter();
   // Tags such as !!binary would produce values that a JSON file cannot express.
   const document = parseDocument(withPlainBlanks(text), { merge: true, resolveKnownTags: false, lineCounter: lines });
   const problems = [...document.errors, ...document.warnings];
   // The lines after the first only repeat the position as a source excerpt.
-  const texts = problems.map(
-    ({ code, message }) => message.split(/:?\n/, 1)[0] + (code === 'DUPLICATE_KEY' ? ': keep one of the two' : ''),
-  );
+  const texts = problems.map(({ code, message }) => message.split(/:?\n/, 1)[0] + (yamlRemedies[code] ?? ''));
+  visit(document, {
+    Alias(_, alias) {
+      if (alias.resolve(document) !== undefined) return;
+      const { line } = lines.linePos(alias.range?.[0] ?? 0);
+      texts.push(`the alias at line ${line} has no anchor before it: put a value that begins with * in quotes`);
+    },
+  });
   if (texts.length > 0) throw new Error(texts.join('; '));
   // Positions are resolved lazily, because nested aliases would expand to a huge table.
   const placesIn = (node: unknown): readonly KeyPosition[] => {

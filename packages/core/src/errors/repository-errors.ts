@@ -30,7 +30,7 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the store {store} cannot be used: {why}; check the URL and its password, and that Redis allows this user the commands that docs/stores.md lists',
+    text: 'the store {store} cannot be used: {why}; {remedy}',
   },
   LIMPET_NO_CLIENT: {
     fault: 'operator',
@@ -66,6 +66,12 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the cluster that runs in {dir} keeps its sessions in {running}, and {given} was asked for: start it with the same --store, or limpet stop it first',
+    text: 'the cluster that runs in {dir} keeps its sessions in {running}, and {given} was asked for: start it with the same --store, or end it with `limpet stop` first',
   },
 } as const satisfies Record<string, ErrorEntry>;
+
+/** The `remedy` of LIMPET_STORE_SETUP for its `why`. */
+export const storeRemedyOf = (why: string): string =>
+  /\b(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|does not reply)\b/.test(why)
+    ? 'check that the server is running, and that the URL has its host and port'
+    : 'check the URL and its password, and that Redis allows this user the commands that docs/stores.md lists';

@@ -1,5 +1,5 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { existsSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import {
   commonOptions,
   findAppProblems,
@@ -10,6 +10,7 @@ import {
   readEnvFiles,
   refuseProblems,
 } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
 import { findRunDir, usageError, withAppOfFile } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
@@ -31,6 +32,7 @@ import { packageFiles } from '../package-files.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { readManifest } from '../start/app-file.ts';
 import { ownInstallation } from '../start/installation.ts';
+import { scriptsOf } from '../start/npm-scripts.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
 import { resolveLink } from '../start/release-link.ts';
 import { isJournal } from '../terminal/journal.ts';
@@ -135,18 +137,19 @@ async function openLog(
   const usual = settings.runDir === resolve(call.folder, '.limpet');
   const tries = suggestCommands({
     environment: call.environment,
-    scripts: scriptsOf(call.environment.npm_package_json),
+    scripts: Object.keys(scriptsOf(call.environment.npm_package_json)),
     runDir: usual ? null : settings.runDir,
     nodes,
   });
   const writer = new LineWriter(1);
-  const { logForSupervisor, signedUrl } = await import('@limpet/supervisor');
+  const { logForSupervisor, runDirectoryAt, signedUrl } = await import('@limpet/supervisor');
+  const { served } = runDirectoryAt(settings.runDir);
   const variables = app === null ? {} : { ...env, ...call.environment, ...app.env };
   const facts: StartFacts & NodeNoteFacts = {
     ...{ version, upstreams, balancers, store: String(store), copies, tries },
     portVariable: variables.PORT,
     concurrencyVariable: variables.WEB_CONCURRENCY,
-    isFirstStart: app?.file !== packageFiles.demo && !existsSync(join(settings.runDir, 'logs')),
+    isFirstStart: app?.file !== packageFiles.demo && !existsSync(served),
   };
   const service = call.environment.LIMPET_SERVICE_NAME;
   // A unit must not set `raw` itself: after a rollback it may start an earlier Limpet, which would refuse that.
@@ -158,7 +161,12 @@ async function openLog(
     const printed = hasJournal ? withPriorities(log, writer) : log;
     const kept = withLogFile(printed, facts, (level, text) => logForSupervisor(settings.runDir, level, text));
     const filtered = filterByLevel(kept, settings.logLevel);
-    return { ...withDatabaseRemedies(filtered, service), isBehind: () => writer.isBehind };
+    const whole = withDatabaseRemedies(filtered, service);
+    const event: ClusterLog['event'] = (one) => {
+      if (one.kind === 'ready') attempt(() => writeFileSync(served, '', { flag: 'wx', mode: 0o600 }), undefined);
+      whole.event(one);
+    };
+    return { ...whole, event, isBehind: () => writer.isBehind };
   };
   if (kind === 'json' || (kind === 'raw' && !hasJournal && !call.screen.isTerminal)) {
     const { openJsonLog } = await import('../output/json-log.ts');
@@ -167,14 +175,4 @@ async function openLog(
   // The link contains the admin token, so it must never be written to a file.
   const adminLink = (url: string): string => (call.screen.isTerminal ? signedUrl(settings.runDir, url) : url);
   return finish(openPrettyLog(writer, call.screen, facts, () => performance.now(), adminLink));
-}
-
-/** The npm scripts beside the one that started this process. */
-function scriptsOf(manifest: string | undefined): readonly string[] {
-  if (manifest === undefined || !existsSync(manifest)) return [];
-  try {
-    return Object.keys(JSON.parse(readFileSync(manifest, 'utf8')).scripts ?? {});
-  } catch {
-    return [];
-  }
 }

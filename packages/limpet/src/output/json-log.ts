@@ -1,6 +1,7 @@
 import { printable } from '@limpet/core';
 import pino from 'pino';
 import type { LineWriter } from '../terminal/line-writer.ts';
+import { withTypedCommands } from '../terminal/typed-commands.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
 import { explainNodes, explainUnservedPort, type NodeNoteFacts } from './format-banner.ts';
 import {
@@ -77,7 +78,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFact
       log[level]({ event: kind, ...fields, ...reason }, text);
     },
     info: (message) => log.info(message),
-    fail: (error) => log.fatal({ code: error.code }, error.message),
+    fail: (error) => log.fatal({ code: error.code }, withTypedCommands(error.message)),
     flush: () => writer.flush(),
   };
 }

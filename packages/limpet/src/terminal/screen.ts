@@ -2,6 +2,7 @@ import { styleText } from 'node:util';
 import { type LimpetError, printable } from '@limpet/core';
 import { isJournal, priorityPrefixes } from './journal.ts';
 import { fitLines, wrap } from './layout.ts';
+import { withTypedCommands } from './typed-commands.ts';
 
 type Style = Parameters<typeof styleText>[0];
 
@@ -75,7 +76,7 @@ export const printableLines = (text: string): string => text.split(/\r?\n/).map(
 
 /** The lines of an error, ready to be printed: what happened, and its stable code. */
 export const formatError = ({ message, code }: LimpetError, screen: Pick<Screen, 'paint'>): string =>
-  `${screen.paint('red', 'limpet:')} ${printableLines(message)} [${code}]`;
+  `${screen.paint('red', 'limpet:')} ${printableLines(withTypedCommands(message))} [${code}]`;
 
 const tickMs = 1_000;
 const eraseLine = '\r\x1b[K';

@@ -249,8 +249,8 @@ function explainFailure(
     hung?.why ?? failure ?? (overdue && describeOverdueEnd(overdue)) ?? (thrown === null ? outOfMemory : null);
   const ofApp = thrown ?? startOutput.reason();
   // The output may have the error of a child process, of which the app's own only says that it has failed.
-  const remedy =
-    readyAt === null && !leaving ? (findRemedy(thrown ?? '') ?? findRemedy(startOutput.reason() ?? '')) : null;
+  const remedyOf = (error: string | null): string | null => findRemedy(error ?? '', startOutput.lastLines);
+  const remedy = readyAt === null && !leaving ? (remedyOf(thrown) ?? remedyOf(startOutput.reason())) : null;
   if (remedy !== null) workers.warnOnce(remedy);
   if (own === null && ofApp !== null) return appReason(slot.id, ofApp);
   const reason = ownReason(own ?? `it ended (${death.how})${readyAt === null ? ' before it listened on a port' : ''}`);

@@ -24,6 +24,15 @@ test.each([
   expect(findRemedy(error)).toContain(remedy);
 });
 
+test.each([
+  ['TypeError: process.send is not a function', '@socket.io/cluster-adapter/dist', 'limpet/socket.io'],
+  ['Error: not worker', '@socket.io/sticky', 'limpet/socket.io'],
+  ['TypeError: process.send is not a function', 'shop', '--wait-ready'],
+])('answers "%s" from %s with %s alone', (error, folder, remedy) => {
+  const found = findRemedy(error, [error, `    at send (/app/node_modules/${folder}/index.js:50:17)`]);
+  expect(found?.match(/limpet\/socket\.io|--wait-ready/g)).toEqual([remedy]);
+});
+
 test("has no remedy for the app's own errors", () => {
   expect(findRemedy('Error: listen EADDRINUSE: address already in use /run/app.sock')).toBeNull();
   expect(findRemedy("Error: Cannot find module '/app/role' imported from /app/app.js")).toBeNull();

@@ -102,8 +102,15 @@ function needsTsx(error: string): boolean {
   return [path.replace(/\.([cm]?)js$/, '.$1ts'), ...endings].some((file) => file !== path && existsSync(file));
 }
 
-/** What to do about the error that has ended a start, or null. */
-export function findRemedy(error: string): string | null {
+/** Whether the error comes from socket.io's packages for node:cluster and pm2. They need a primary process, which Limpet is not. */
+const needsPrimary = (error: string, output: readonly string[]): boolean =>
+  /process\.send is not a function|Error: not worker$/.test(error) &&
+  output.some((line) => /\bat .*\/@socket\.io\/(?:cluster-adapter|sticky)\//.test(line));
+
+/** What to do about the error that has ended a start, or null. `output`: the worker's last lines, which have the error's stack. */
+export function findRemedy(error: string, output: readonly string[] = []): string | null {
+  if (needsPrimary(error, output))
+    return '@socket.io/cluster-adapter and @socket.io/sticky work only under node:cluster or @socket.io/pm2: remove them, and use the adapter of limpet/socket.io (docs/migration.md#from-nodecluster-with-socketiosticky)';
   // Limpet handles the app's own `listen`, which therefore never fails this way.
   if (/EADDRINUSE.*:\d+$/.test(error))
     return 'a child process or a preload of the app opens a port that Limpet cannot share between the nodes: start the server directly instead of its launcher, or import the preload in the first line of the app';

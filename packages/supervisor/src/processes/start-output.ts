@@ -79,6 +79,10 @@ export class BufferedOutput {
     this.release();
   }
 
+  get lastLines(): readonly string[] {
+    return this.#last;
+  }
+
   /** The line that says what went wrong, null when none looks like it. */
   reason(): string | null {
     const line = this.#last.find((text) => errorPattern.test(text));

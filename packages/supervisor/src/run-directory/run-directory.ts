@@ -46,6 +46,8 @@ export interface RunDirectory {
   readonly appSecrets: string;
   /** Which of the app's ports is the site, if it has several. */
   readonly appPorts: string;
+  /** An empty file, which says that a cluster has served here. */
+  readonly served: string;
   readonly adminToken: string;
   /** The folder in which the workers' Node keeps compiled modules. */
   readonly compileCache: string;
@@ -92,6 +94,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     weights: at('weights.json'),
     appSecrets: at('app-secrets.json'),
     appPorts: at('app-ports.json'),
+    served: at('served'),
     compileCache: at('compile-cache'),
     loadedFiles: at(loadedFilesName),
     adminToken: at('admin-token'),

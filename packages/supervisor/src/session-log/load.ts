@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { type Config, hasSessionLog } from '@limpet/config';
-import { derivedIdKey, LimpetError, Repository, sipKey, type View } from '@limpet/core';
+import { derivedIdKey, LimpetError, Repository, sipKey, storeRemedyOf, type View } from '@limpet/core';
 import {
   bytesOfLogs,
   type CopyReport,
@@ -107,7 +107,11 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
       signal?.throwIfAborted();
       if (isOfRunDirectory(error)) throw error;
       const why = `the saved sessions cannot be carried over to it, and stay in ${run.saved}: ${reasonOf(error)}`;
-      throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why }, error);
+      throw new LimpetError(
+        'LIMPET_STORE_SETUP',
+        { store: String(repository), why, remedy: storeRemedyOf(why) },
+        error,
+      );
     } finally {
       rmSync(draft, { recursive: true, force: true });
     }

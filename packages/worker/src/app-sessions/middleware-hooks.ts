@@ -234,6 +234,8 @@ class MiddlewareHooks {
     const [calls, { name }] = [this.#calls, options];
     const verdict = this.#stores.classify(store);
     if (verdict.kind === 'own') {
+      // A middleware that is made for a request may be that of one tenant, whom other workers have not seen.
+      if (!isLate) findings.signsUnadopted(cookieKeyOf(options), () => digestsOf(options.secret));
       if (limpetStore === undefined) findings.inOwnStore(from, name, store);
       else if (limpetStore !== store) findings.replaced();
       return undefined;

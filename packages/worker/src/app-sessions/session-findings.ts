@@ -39,6 +39,7 @@ export class SessionFindings {
   /** By the name of the cookie or header. Null: the middleware is adopted, and has not shown yet whether its ids can be kept. */
   readonly #found = new Map<string, AppSessions | null>();
   readonly #secrets = new Map<string, readonly string[]>();
+  readonly #unadoptedSecrets = new Map<string, () => readonly string[]>();
   readonly #clusterCookie: string;
   #changed: () => void = () => {};
   #checkStore: OwnStoreCheck = () => {};
@@ -51,7 +52,8 @@ export class SessionFindings {
   /** Null while the app has shown no sessions. */
   get current(): AppSessions | null {
     const worst = worstOf(this.#found.values());
-    return worst && { ...worst, secrets: [...this.#secrets] };
+    const unadopted = Array.from(this.#unadoptedSecrets, ([cookie, digests]) => [cookie, digests()] as const);
+    return worst && { ...worst, secrets: [...new Map([...unadopted, ...this.#secrets])] };
   }
 
   onChange(changed: () => void): void {
@@ -86,6 +88,11 @@ export class SessionFindings {
     // A successor is compared with the last report. A full list can wait for the next one: an app may have a secret for each tenant.
     const isNews = known !== undefined && digests.some((digest) => !known.includes(digest));
     if (isNews && known.length < secretsMax) this.#changed();
+  }
+
+  /** As `signs`, for a middleware whose requests Limpet does not see. So its secrets are read at each report. */
+  signsUnadopted(cookie: string, digests: () => readonly string[]): void {
+    if (this.#unadoptedSecrets.size < namesMax) this.#unadoptedSecrets.set(cookie, digests);
   }
 
   inOwnStore(from: SessionPackage, name: string, store: object): void {

@@ -15,6 +15,7 @@ import {
   Repository,
   readCounters,
   type SessionId,
+  storeRemedyOf,
   type ToSupervisor,
   type View,
   type WorkerCounters,
@@ -232,7 +233,8 @@ async function openRepositoryStore(
   const engine = await openRepository(repository.place, options);
   const formerUse = welcome.adoptSessions === null ? 'ignore' : (welcome.connectRedis ?? 'auto');
   const why = (await engine.findSetupFault()) ?? (await engine.decideFormerUse(formerUse));
-  if (why !== null) throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why });
+  if (why !== null)
+    throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why, remedy: storeRemedyOf(why) });
   return {
     engine,
     endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
