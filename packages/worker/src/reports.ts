@@ -69,9 +69,9 @@ export function startReports(
     if (isMoving) sendStats();
   });
   every(statsEveryMs, sendStats);
-  return (view, took) => {
+  return (view, counts) => {
     if (view !== done) sendStats();
     done = view;
-    control.send({ kind: 'done', view: numberOf(view), took });
+    control.send({ kind: 'done', view: numberOf(view), ...counts });
   };
 }

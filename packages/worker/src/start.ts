@@ -179,7 +179,7 @@ async function openStore(worker: ConnectedWorker): Promise<Pick<WorkerWithStore,
     views,
     generateId: createSessionIdGenerator(run.node, createFirstRankTest(rankKey), macKeys, () => views.current),
     parse: (text) => parseSessionId(text, macKeys),
-    done: (view, took) => reportDone(view, took),
+    done: (view, counts) => reportDone(view, counts),
   };
   const { sessionLog } = welcome;
   const store = sessionLog === undefined ? await openExternalStore(options) : openLogStore(options, sessionLog, rank);

@@ -304,6 +304,8 @@ export type ToSupervisor =
       readonly view: ViewNumber;
       /** Sessions that it has taken over from dead workers, by their address. */
       readonly took?: { readonly [address: string]: number };
+      /** Sessions that it has taken over from running workers since its last `done`, by their address. Absent from an older release. */
+      readonly gained?: { readonly [address: string]: number };
     }
   | {
       readonly kind: 'stats';

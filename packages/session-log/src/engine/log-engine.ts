@@ -76,6 +76,7 @@ export class LogEngine implements Engine {
   readonly #endAll: EndAll;
   readonly #background: Background;
   readonly #took = new Map<string, number>();
+  #gained: Record<string, number> = {};
   #refusals: Pick<LogStats, 'refused' | 'whyRefused'> = { refused: 0 };
   readonly survey: SessionSource;
   readonly now: () => number;
@@ -150,6 +151,13 @@ export class LogEngine implements Engine {
   /** By the address of a worker that has ended: how many of its sessions this one has copied. */
   get took(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#took);
+  }
+
+  /** By the address of a worker that was running: how many of its sessions this one has copied since the last call. */
+  consumeGained(): Readonly<Record<string, number>> {
+    const gained = this.#gained;
+    this.#gained = {};
+    return gained;
   }
 
   get logStats(): LogStats {
@@ -416,7 +424,10 @@ export class LogEngine implements Engine {
 
   #takenOver(log: string): void {
     this.#eviction.reset();
-    if (!this.#ownership.hasEnded(log)) return;
+    if (!this.#ownership.hasEnded(log)) {
+      this.#gained[log] = (this.#gained[log] ?? 0) + 1;
+      return;
+    }
     this.#took.set(log, (this.#took.get(log) ?? 0) + 1);
     const [oldest = ''] = this.#took.keys();
     if (this.#took.size > tookMax) this.#took.delete(oldest);

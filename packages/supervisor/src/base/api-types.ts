@@ -80,6 +80,8 @@ export interface Happening {
   readonly recovered?: boolean;
   /** A death is reported twice, first when it is proven and again when all its figures are known. */
   readonly report?: DeathReport;
+  /** After sessions have moved between running nodes: how many each node has gained. Negative: it has given up so many. */
+  readonly gained?: Readonly<Record<string, number>>;
 }
 
 /** GET /api/timeline: the last 500, the oldest first. */

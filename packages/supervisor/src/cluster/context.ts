@@ -8,6 +8,7 @@ import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
 import { ClusterMetrics } from '../metrics/cluster-metrics.ts';
 import { AppMemoryWatch, AppSessionsWatch, FullNodes } from '../metrics/findings.ts';
+import { MoveCounter } from '../metrics/move-counter.ts';
 import { OverloadWatch } from '../metrics/overload.ts';
 import { Rates } from '../metrics/rates.ts';
 import { ResponseJudge } from '../metrics/response-judge.ts';
@@ -93,6 +94,7 @@ export interface ClusterContext
   readonly deaths: DeathReports;
   readonly losses: LostSessions;
   readonly moves: MoveTracker;
+  readonly moveCounter: MoveCounter;
   /** Runs while new pins wait for their view. */
   pinTimer: NodeJS.Timeout | null;
   readonly rebalancer: Rebalancer;
@@ -109,7 +111,7 @@ export interface ClusterContext
   readonly appSessions: AppSessionsWatch;
   readonly appMemory: AppMemoryWatch;
   readonly logWatch: LogWatch | null;
-  admin: { readonly url: string; close(): Promise<void> } | null;
+  admin: { readonly url: string; readonly tokenHash: string; close(): Promise<void> } | null;
   guard: RunDirectoryGuard | null;
   /** The options in effect, with a digest of the app's file by which a reload detects a change. */
   inEffect: RecordedOptions;
@@ -169,6 +171,7 @@ export function createContext(
     deaths: new DeathReports(),
     losses: new LostSessions(hasSessionLog(options) && copies === 1, sessionLog),
     moves: new MoveTracker((node) => workers.at(node)),
+    moveCounter: new MoveCounter(),
     pinTimer: null,
     rebalancer: new Rebalancer(keys.rankKey),
     upstreams: new Upstreams({

@@ -101,6 +101,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     case 'done':
       worker.done = message.view;
       cluster.deaths.recordTakeover(node, message);
+      cluster.moveCounter.record(node, message.gained);
       cluster.operations.step({ kind: 'done', node, incarnation, view: message.view });
       return;
     case 'load':

@@ -65,6 +65,7 @@ export function perform(cluster: ClusterContext, effect: OperationEffect): void 
       cluster.views.settle(effect.view, effect.whole);
       for (const report of cluster.deaths.recordSettled(effect.view)) cluster.timeline.promoted(report);
       cluster.moves.settled();
+      cluster.timeline.moved(cluster.moveCounter.settled());
       break;
     case 'welcome':
       welcomeBalancers(cluster);

@@ -33,7 +33,11 @@ import { findRestartAdvice } from './restart-advice.ts';
 export interface Status extends OperationStatus {
   readonly view: ViewNumber | null;
   readonly url: string;
-  readonly admin: { readonly url: string };
+  readonly admin: {
+    readonly url: string;
+    /** A short hash of the admin token, by which a client sees that its token is another cluster's. Absent from an older supervisor. */
+    readonly tokenHash?: string;
+  };
   readonly supervisor: { readonly pid: number; readonly uptimeMs: number };
   readonly balancers: readonly BalancerStatus[];
   readonly nodes: readonly NodeStatus[];
@@ -154,7 +158,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
   return {
     view: view && { term: view.term, number: view.number },
     url: cluster.port.url,
-    admin: { url: cluster.admin?.url ?? '' },
+    admin: { url: cluster.admin?.url ?? '', ...(cluster.admin && { tokenHash: cluster.admin.tokenHash }) },
     supervisor: { pid: process.pid, uptimeMs: Math.round(performance.now() - cluster.startedAt) },
     balancers: cluster.balancers.slots.map(describeBalancer),
     nodes,

@@ -2,6 +2,7 @@ import { formatDuration } from '@limpet/config';
 import type { View } from '@limpet/core';
 import type { Happening, HappeningKind } from '../base/api-types.ts';
 import { type ClusterEvent, type DeathReport, kindOfError, type OperationChange, openReport } from '../base/events.ts';
+import type { CountedMove } from '../metrics/move-counter.ts';
 
 const happeningsMax = 500;
 /** A line with more nodes gives their number instead of their names. */
@@ -53,6 +54,10 @@ export class TimelineRecorder {
   /** The buddies of a dead node have taken its sessions over. */
   promoted(report: DeathReport): void {
     this.add({ kind: 'promotion', node: report.node, text: describePromotion(report), report: openReport(report) });
+  }
+
+  moved(move: CountedMove | null): void {
+    if (move !== null) this.add({ ...move, node: null, text: describeMove(move) });
   }
 
   event(event: ClusterEvent): void {
@@ -139,13 +144,23 @@ function describeView({ ring }: View): string {
   return `in service: ${ring.length > namesMax || ring.length === 0 ? `${ring.length} nodes` : ring.join(' ')}`;
 }
 
+/** `n1 (16), n3 (22)`. A single node needs no count, and many are not named. */
+function describeShares(shares: readonly (readonly [node: string, sessions: number])[]): string {
+  if (shares.length > namesMax) return `${shares.length} nodes`;
+  return shares.map(([node, count]) => (shares.length === 1 ? node : `${node} (${count})`)).join(', ');
+}
+
+function describeMove({ gained }: CountedMove): string {
+  const takers = Object.entries(gained).filter(([, count]) => count > 0);
+  const givers = Object.entries(gained).flatMap(([node, count]) => (count < 0 ? [[node, -count] as const] : []));
+  const sessions = takers.reduce((sum, [, count]) => sum + count, 0);
+  return `${sessionsOf(sessions)} moved from ${describeShares(givers)} to ${describeShares(takers)}`;
+}
+
 function describePromotion({ node, sessions, took, lost, ownSessions }: DeathReport): string {
   if (ownSessions !== undefined && !sessions) return `other nodes serve the users of ${node}`;
   const takers = Object.entries(took).filter(([, count]) => count > 0);
-  const shares =
-    takers.length > namesMax
-      ? `${takers.length} nodes`
-      : takers.map(([taker, count]) => (takers.length === 1 ? taker : `${taker} (${count})`)).join(', ');
+  const shares = describeShares(takers);
   const counted = takers.reduce((sum, [, count]) => sum + count, lost ?? 0);
   if (!sessions) return `${node} had no sessions`;
   if (shares === '' || counted < sessions)

@@ -15,6 +15,7 @@ export function publishView(
   } else if (why !== null) cluster.warn(why);
   cluster.sessionLog?.removeLoaded();
   cluster.moves.published(view, before);
+  cluster.moveCounter.published(view, before);
   cluster.timeline.view(view);
   cluster.health.step({ kind: 'view', view });
   for (const node of view.ring) {

@@ -34,6 +34,7 @@ import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
 
 type Stats = ToSupervisor & { readonly kind: 'stats' };
+type Done = ToSupervisor & { readonly kind: 'done' };
 
 /** The session store of a worker: its engine, and what the worker reports and does besides requests. */
 export interface WorkerStore {
@@ -61,8 +62,8 @@ export interface StoreOptions {
   readonly views: ViewFeed;
   readonly generateId: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
-  /** Called repeatedly once the worker has taken over its sessions of the view. `took` counts them by dead worker. */
-  readonly done: (view: View, took: Readonly<Record<string, number>>) => void;
+  /** Called repeatedly once the worker has taken over its sessions of the view. */
+  readonly done: (view: View, counts: Pick<Done, 'took' | 'gained'>) => void;
 }
 
 /** Bytes read of each log at a time, before the app runs. */
@@ -117,7 +118,7 @@ export function openLogStore(
     now: clusterClock(welcome.clockZeroMs),
     pace: processPace,
     limits: welcome.sessionLimits,
-    done: (view) => done(view, engine.took),
+    done: (view) => done(view, { took: engine.took, gained: engine.consumeGained() }),
     waitMs: () => processPace.waitMs,
   });
   if (views.current !== null) engine.enter(views.current);
@@ -200,7 +201,8 @@ export async function openExternalStore(options: StoreOptions): Promise<WorkerSt
   if (store !== 'sealed' && !(store instanceof Repository))
     throw new Error('broken invariant: this store has a session log');
   const report = (): void => {
-    if (views.current !== null && hasMember(views.current, run.node, run.incarnation)) done(views.current, {});
+    if (views.current !== null && hasMember(views.current, run.node, run.incarnation))
+      done(views.current, { took: {} });
   };
   views.subscribe(report);
   every(reportAgainMs, report);

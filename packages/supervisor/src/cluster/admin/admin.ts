@@ -39,6 +39,10 @@ export class Admin {
     this.#server.maxConnections = connectionsMax;
   }
 
+  get tokenHash(): string {
+    return this.#token.hash;
+  }
+
   /** Rejects with LIMPET_PORT_IN_USE or LIMPET_PORT_REFUSED. */
   listen(): Promise<this> {
     const { adminHost: host, adminPort: port } = this.#options;

@@ -10,6 +10,8 @@ const tellEveryMs = 60_000;
 
 /** The admin token, which authorizes changes over the admin port. */
 export class Token {
+  /** Tells one token from another, and gives neither away. */
+  readonly hash: string;
   readonly #digest: Buffer;
   readonly #warn: (message: string) => void;
   #wrong = 0;
@@ -17,6 +19,7 @@ export class Token {
 
   constructor(value: string, warn: (message: string) => void) {
     this.#digest = digestOf(value);
+    this.hash = this.#digest.toString('hex', 0, 4);
     this.#warn = warn;
   }
 
