@@ -4,6 +4,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { folderWithPool } from '../observability/canary-pool.ts';
 import { openBrowser } from '../support/browser.ts';
 import { fetchOnce } from '../support/client.ts';
@@ -11,6 +12,7 @@ import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } f
 import { operate } from '../support/operate.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 import { busySnapshot, markup, serveSnapshot } from './mock-admin.ts';
+import { findOverlaps } from './overlaps.ts';
 
 const nodes = 8;
 const sessions = 10_000;
@@ -206,17 +208,6 @@ async function openMock(count: number, viewport: typeof phone): Promise<Page> {
   return page;
 }
 
-/** In the page: the labels of the map that overlap another, or lie outside the window. */
-function findOverlaps(): readonly string[] {
-  const labels = [...document.querySelectorAll('.map .caption, .map text, .balancers li')];
-  const boxes = labels.map((label) => label.getBoundingClientRect());
-  const overlap = (a: DOMRect, b: DOMRect) =>
-    a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
-  return boxes.flatMap((a, at) =>
-    a.right > innerWidth || boxes.some((b) => overlap(a, b)) ? [labels[at]?.textContent ?? ''] : [],
-  );
-}
-
 test.each([12, 32])('dashboard: a failover among %i nodes: no lines, and no label covers another', async (count) => {
   const page = await openMock(count, laptop);
   expect(await page.locator('.copies path, .moved path').count()).toBe(0);
@@ -271,6 +262,7 @@ test('dashboard: a real cluster: logs and error text only with the token; drain,
   await fetchOnce(`${own.url}/shop`);
   process.kill((await own.status()).nodes[0]?.pid ?? Number.NaN, 'SIGWINCH');
   await page.locator('.app-error', { hasText: /^TypeError$/ }).waitFor();
+  await page.getByRole('alert').getByText('limpet dashboard').waitFor();
   await press(page, 'logs n1');
   await page.getByLabel('Token').fill(readFileSync(join(own.runDir, 'admin-token'), 'utf8').trim());
   expect(await page.textContent('body')).not.toContain(markup);
@@ -303,6 +295,28 @@ test('dashboard: a real cluster: logs and error text only with the token; drain,
   await press(page, 'Sign out');
   await page.getByRole('button', { name: 'Sign in' }).waitFor();
   expect(await page.textContent('body')).not.toContain(markup);
+});
+
+test('dashboard: an open tab keeps its token over a restart, and does not send it to another cluster', async () => {
+  const options = { nodes: 1, flags: ['--admin-port', String(await reservePort())] };
+  const first = await startCluster(options);
+  const page = await openUrl((await operate(first, 'dashboard')).trim(), { viewport: laptop });
+  onTestFinished(() => page.close());
+  await press(page, 'logs n1');
+  await first.stop();
+  await page.locator('.lost').waitFor();
+  const again = await startCluster({ ...options, folder: first.folder });
+  await page.getByText('Shows up to 500 lines').waitFor();
+  await again.stop();
+
+  const other = await startCluster(options);
+  await page.getByText('so they need the token').waitFor();
+  await press(page, 'Close');
+  await page.getByRole('alert').getByText('limpet dashboard').waitFor();
+  await page.goto((await operate(other, 'dashboard')).trim());
+  await page.getByRole('button', { name: 'Sign out' }).waitFor();
+  expect(await page.getByRole('alert').count()).toBe(0);
+  expect(other.output()).not.toContain('wrong token');
 });
 
 test('dashboard: the cluster stops: the page says so, and how old it is; nothing went wrong before', async () => {

@@ -5,11 +5,11 @@ import { ActionDialog } from './actions/action-dialog.tsx';
 import type { ActionHandler, PendingAction } from './actions/preview.ts';
 import { nodesHoldSessions } from './actions/preview.ts';
 import { Charts } from './charts/charts.tsx';
-import { apiPost, token } from './live/api.ts';
+import { apiPost, token, wasTokenRefused } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
 import type { LiveState } from './live/stream.ts';
 import { AppMemory } from './panels/app-memory.tsx';
-import { LostLink, NoCluster, NoNode } from './panels/disconnected.tsx';
+import { LostLink, NoCluster, NoNode, RefusedToken } from './panels/disconnected.tsx';
 import { FailoverPanel } from './panels/failover.tsx';
 import { HeadroomPanel } from './panels/headroom.tsx';
 import { MapPanel } from './panels/map-panel.tsx';
@@ -28,6 +28,8 @@ export function Page({ live }: { live: LiveState }) {
   const [asked, setAsked] = useState<PendingAction | null>(null);
   const [refusal, setRefusal] = useState<string | null>(null);
   const { snapshot, link } = live;
+  // The log dialog sends the token with each poll, and after a lost connection another cluster may have the port.
+  const isDialogOpen = asked !== null && (asked.kind !== 'logs' || link === 'live');
   const sent = (action: PendingAction, why: string | null = null): void => {
     setRefusal(why);
     // Refusals and the map are at the top; a pool shows the effect in its own table.
@@ -48,6 +50,7 @@ export function Page({ live }: { live: LiveState }) {
       <Masthead live={live} theme={theme} turnTheme={turnTheme} signIn={() => operate({ kind: 'sign-in' })} />
       {link === 'lost' && snapshot !== null && <LostLink at={snapshot.at} />}
       <main class={link === 'lost' ? 'old' : undefined}>
+        {snapshot !== null && wasTokenRefused() && <RefusedToken runDir={snapshot.status.runDir} />}
         {refusal !== null && (
           <p class="card warning refusal" role="alert">
             {refusal}
@@ -58,7 +61,7 @@ export function Page({ live }: { live: LiveState }) {
         ) : (
           <Cluster live={live} snapshot={snapshot} theme={theme} operate={operate} />
         )}
-        {asked !== null && snapshot !== null && (
+        {isDialogOpen && snapshot !== null && (
           // Each action gets its own dialog, because the close event of one may arrive after the next has opened.
           <ActionDialog
             key={asked}
@@ -114,6 +117,7 @@ function Cluster({
       <div class="first">
         <MapPanel
           snapshot={snapshot}
+          happenings={live.happenings}
           followed={followed?.now ?? null}
           leave={() => followSession(null)}
           operate={operate}

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type ApiResult, apiGet, apiPost, forgetToken, keepToken, token } from '../live/api.ts';
+import { type ApiResult, apiGet, apiPost, dropRefusedToken, keepToken, token } from '../live/api.ts';
 import type { ActionPreview } from './preview.ts';
 
 /** An action counts as accepted after this long without a refusal, because a kill responds only after the whole failover. */
@@ -42,11 +42,11 @@ export function ConfirmDialog({
     dialog.current?.close();
     const late = await answer;
     if (late.ok) return;
-    if (late.needsToken) forgetToken();
+    if (late.needsToken) dropRefusedToken();
     sent(late.why);
   };
   const refuse = (answer: ApiResult<unknown> & { readonly ok: false }): void => {
-    if (answer.needsToken) forgetToken();
+    if (answer.needsToken) dropRefusedToken();
     setAsksToken(token() === null);
     setRefusal(answer.why);
   };

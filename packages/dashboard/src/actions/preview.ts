@@ -35,6 +35,19 @@ export const losesSessions = ({ store, copies }: Status): boolean =>
 /** False if sessions are in a repository or in cookies. */
 export const nodesHoldSessions = ({ store }: Status): boolean => store === 'buddy' || store === 'memory';
 
+/** `Redis`, `memcached`, `cookies`: what holds the sessions where the nodes do not. */
+export function storeNameOf({ store }: Status): string {
+  if (store === 'sealed') return 'cookies';
+  // A module exports a Redis client.
+  return store.startsWith('memcached:') ? 'memcached' : 'Redis';
+}
+
+/** Where the sessions are if the nodes do not hold them, and why a node's death does not end them. */
+export const describeStore = (status: Status): string =>
+  status.store === 'sealed'
+    ? "Each session is in its user's encrypted cookie, so any node can serve any user."
+    : `Sessions are in ${storeNameOf(status)} (${status.store}), where every node can read them.`;
+
 const ownSessionsText = {
   store: "Sessions are in the app's own store",
   memory: "The app's own sessions end with their node",
@@ -79,7 +92,7 @@ export function previewAction(action: NodeAction, id: string, snapshot: Snapshot
 function describeTakeover({ id, sessions }: NodeStatus, { status, pairs }: Snapshot): string {
   const elsewhere = describeOwnSessions(status);
   if (elsewhere !== null) return `${elsewhere}.`;
-  if (!nodesHoldSessions(status)) return 'Sessions are stored outside the nodes, so none is lost.';
+  if (!nodesHoldSessions(status)) return `${describeStore(status)} None is lost.`;
   const held = `${id} serves ${countOf(sessions.primary, 'session')}.`;
   if (sessions.primary === 0 || losesSessions(status)) return held;
   const own = pairs

@@ -1,4 +1,4 @@
-import type { Refusal } from '@limpet/supervisor';
+import type { Refusal, Status } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
 
 /**
@@ -6,6 +6,9 @@ import { useEffect, useState } from 'preact/hooks';
  * only, and removes it from the address bar so that it is not shared with the URL.
  */
 const key = 'limpet-token';
+/** The `tokenHash` of the cluster that has accepted the token. */
+const hashKey = 'limpet-token-hash';
+let isRefused = false;
 
 export function consumeTokenInAddress(): void {
   const found = /^#token=([^&]+)$/.exec(location.hash)?.[1];
@@ -17,6 +20,8 @@ export function consumeTokenInAddress(): void {
 export const token = (): string | null => sessionStorage.getItem(key);
 
 export function keepToken(text: string): void {
+  isRefused = false;
+  sessionStorage.removeItem(hashKey);
   sessionStorage.setItem(key, text.trim());
   dispatchEvent(new Event(key));
 }
@@ -25,6 +30,33 @@ export function forgetToken(): void {
   if (token() === null) return;
   sessionStorage.removeItem(key);
   dispatchEvent(new Event(key));
+}
+
+/** Forgets a token that the cluster does not accept. */
+export function dropRefusedToken(): void {
+  isRefused ||= token() !== null;
+  forgetToken();
+}
+
+/** Whether the tab has dropped its token, and has got no other since. */
+export const wasTokenRefused = (): boolean => isRefused;
+
+/** Call with a status that the cluster has sent in response to the token. */
+export function markTokenAccepted({ admin: { tokenHash } }: Status): void {
+  if (tokenHash !== undefined) sessionStorage.setItem(hashKey, tokenHash);
+}
+
+/**
+ * Drops the token without sending it if another cluster has the admin port now, which would warn its operator of a wrong token. Resolves
+ * with false if the port does not respond, so that this is not known.
+ */
+export async function checkToken(): Promise<boolean> {
+  const hash = sessionStorage.getItem(hashKey);
+  if (token() === null || hash === null) return true;
+  const status = await apiGet<Status>('/api/status');
+  const isSameToken = hash === sessionStorage.getItem(hashKey);
+  if (status.ok && isSameToken && (status.body.admin.tokenHash ?? hash) !== hash) dropRefusedToken();
+  return status.ok;
 }
 
 export const watchToken = (changed: () => void): void => addEventListener(key, changed);

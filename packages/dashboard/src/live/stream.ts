@@ -1,5 +1,5 @@
 import type { DeathReport, Happening, History, HistoryPoint, Snapshot, Timeline } from '@limpet/supervisor';
-import { apiGet, authorizationOf, forgetToken, token, watchToken } from './api.ts';
+import { apiGet, authorizationOf, checkToken, dropRefusedToken, markTokenAccepted, token, watchToken } from './api.ts';
 
 export interface LiveState {
   readonly link: 'connecting' | 'live' | 'lost';
@@ -37,6 +37,7 @@ export function subscribe(changed: (live: LiveState) => void): void {
     if (event === 'snapshot') {
       const snapshot: Snapshot = JSON.parse(data);
       // A change of the token opens a new connection, so the current token is the one of this snapshot.
+      if (token() !== null) markTokenAccepted(snapshot.status);
       set({ link: 'live', isSignedIn: token() !== null, snapshot, points: withPoint(live.points, snapshot) });
     } else if (event === 'happening') {
       const happening: Happening = JSON.parse(data);
@@ -63,8 +64,10 @@ export function subscribe(changed: (live: LiveState) => void): void {
     connection = new AbortController();
     const { signal } = connection;
     schedule(retry, silentMs);
-    const response = await fetch('/api/events', { headers: authorizationOf(token()), signal }).catch(() => null);
-    if (response?.status === 401) forgetToken();
+    const response = (await checkToken())
+      ? await fetch('/api/events', { headers: authorizationOf(token()), signal }).catch(() => null)
+      : null;
+    if (response?.status === 401) dropRefusedToken();
     if (response?.ok && response.body !== null) {
       void loadPast(signal);
       // The microtask keeps errors of the page out of this catch, which is for a broken connection.

@@ -23,8 +23,10 @@ const roadSteps = 96;
 /** A ring has room for only a few nodes with lines and labels between them. */
 const ringNodesMax = 4;
 
+export const hasLines = (nodes: number): boolean => nodes <= ringNodesMax;
+
 export const layOut = (nodes: readonly string[], width: number): Geometry =>
-  nodes.length > ringNodesMax ? layOutGrid(nodes, width) : layOutRing(nodes, width);
+  hasLines(nodes.length) ? layOutRing(nodes, width) : layOutGrid(nodes, width);
 
 const cellWidthMin = 80;
 const gridMargin = 12;

@@ -1,4 +1,5 @@
 import type { Pair } from '@limpet/supervisor';
+import type { NodeBadges } from './badges.ts';
 import { type Chord, chord, type Geometry, type Point } from './geometry.ts';
 import type { SessionMove } from './node-state.ts';
 
@@ -75,24 +76,17 @@ function LabelledChord({ line, centre, text }: { line: Chord; centre: Point; tex
   );
 }
 
-interface BadgeProps {
-  readonly chosen: string | null;
-  readonly pairs: readonly Pair[];
-  readonly moves: readonly SessionMove[];
-  readonly geometry: Geometry;
-}
-
-/** In a grid, a label on each node replaces the lines: what it took over, or would take over from the chosen node. */
-export function TakeoverBadges({ chosen, pairs, moves, geometry: { places, radius } }: BadgeProps) {
-  const shares =
-    chosen === null
-      ? moves
-      : pairs.filter(({ primary }) => primary === chosen).map(({ buddy, sessions }) => ({ host: buddy, sessions }));
+export function Badges({ badges, geometry: { places, radius } }: { badges: NodeBadges; geometry: Geometry }) {
   return (
-    <g class={chosen !== null ? 'chosen' : moves.every(({ isOver }) => isOver) ? 'moved over' : 'moved'}>
+    <g class={badges.kind === 'moved' && badges.isOver ? 'moved over' : badges.kind}>
       {[...places].map(([node, { x, y }]) => {
-        const count = shares.reduce((sum, { host, sessions }) => sum + (host === node ? sessions : 0), 0);
-        return count > 0 && <Badge key={node} x={x + 0.7 * radius} y={y - 0.85 * radius} text={`+${count}`} />;
+        const count = badges.counts.get(node);
+        if (count === undefined) return null;
+        return (
+          <g key={node} class={count > 0 ? 'more' : 'fewer'} data-node={node}>
+            <Badge x={x + 0.7 * radius} y={y - 0.85 * radius} text={count > 0 ? `+${count}` : `−${-count}`} />
+          </g>
+        );
       })}
     </g>
   );

@@ -3,20 +3,22 @@ import { useMemo, useRef } from 'preact/hooks';
 import { nodesHoldSessions } from '../actions/preview.ts';
 import { countOf, formatCount, namesOf } from '../style/format.ts';
 import { useWidth } from '../style/theme.ts';
+import type { NodeBadges } from './badges.ts';
 import { type DotScale, type Geometry, layOut, scaleOf } from './geometry.ts';
-import { ChosenLinks, CopyLinks, MoveLinks, TakeoverBadges } from './links.tsx';
+import { Badges, ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
 import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
 import { labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
 
 interface MapProps {
   readonly snapshot: Snapshot;
+  readonly badges: NodeBadges | null;
   readonly chosen: string | null;
   readonly choose: (node: string | null) => void;
   readonly followed: FollowedSession | null;
 }
 
-export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
+export function ClusterMap({ snapshot, badges, chosen, choose, followed }: MapProps) {
   const { status, pairs } = snapshot;
   const [box, width] = useWidth<HTMLDivElement>(720);
   const names = status.nodes.map(({ id }) => id).join(' ');
@@ -30,6 +32,8 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
   );
   kept.current = scale;
   const { centre, height, radius, ring } = geometry;
+  // The counts of a return replace those of its takeover.
+  const lines = badges === null ? moves : moves.filter(({ isOver }) => !isOver);
   const isChosen = chosen !== null && status.ring.includes(chosen);
 
   return (
@@ -42,7 +46,7 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
             {isChosen ? (
               <ChosenLinks node={chosen} pairs={pairs} geometry={geometry} />
             ) : (
-              <MoveLinks moves={moves} geometry={geometry} />
+              <MoveLinks moves={lines} geometry={geometry} />
             )}
           </>
         )}
@@ -62,11 +66,8 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
             </g>
           );
         })}
-        {ring === null ? (
-          <TakeoverBadges chosen={isChosen ? chosen : null} pairs={pairs} moves={moves} geometry={geometry} />
-        ) : (
-          <MoveAnimations moves={moves} geometry={geometry} />
-        )}
+        {badges !== null && <Badges badges={badges} geometry={geometry} />}
+        {ring !== null && <MoveAnimations moves={moves} geometry={geometry} />}
       </svg>
       <Balancers snapshot={snapshot} />
       {ring !== null && <NodeCount nodes={status.ring.length} left={centre.x} top={centre.y} />}

@@ -59,7 +59,8 @@ export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): r
     const { at, backAfterMs, took } = death;
     const isOver = backAfterMs !== null || status.ring.includes(home);
     if (isOver && now > at + (backAfterMs ?? 0) + traceMs) return [];
-    const takers = Object.entries(took).filter(([, sessions]) => sessions > 0);
+    // A node that has died or left since then has passed these sessions on.
+    const takers = Object.entries(took).filter(([host, sessions]) => sessions > 0 && status.ring.includes(host));
     return takers.map(([host, sessions]) => ({ home, host, sessions, isOver }));
   });
 }

@@ -30,6 +30,15 @@ export function LostLink({ at }: { at: number }) {
   );
 }
 
+export function RefusedToken({ runDir }: { runDir: string }) {
+  return (
+    <p class="card warning refusal" role="alert">
+      This tab's token is not that of this cluster, so you are signed out. Open the address that{' '}
+      <code>limpet dashboard</code> prints, or sign in with the token in <code>{runDir}/admin-token</code>.
+    </p>
+  );
+}
+
 export function NoNode({ status }: { status: Status }) {
   const why = status.nodes.find(({ reason }) => reason !== null)?.reason;
   const isComing = status.nodes.some(({ health }) => health === 'starting');

@@ -1,5 +1,11 @@
 import type { DeathReport, Status } from '@limpet/supervisor';
-import { describeOwnSessions, losesSessions, nodesHoldSessions } from '../actions/preview.ts';
+import {
+  describeOwnSessions,
+  describeStore,
+  losesSessions,
+  nodesHoldSessions,
+  storeNameOf,
+} from '../actions/preview.ts';
 import { countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
 
 /** Shows the progress of the latest failover. */
@@ -7,7 +13,7 @@ export function FailoverPanel({ status, kill }: { status: Status; kill: (node: s
   const death = status.lastDeaths.at(-1);
   return (
     <section class="card story" aria-labelledby="story">
-      {death === undefined ? <Quiet status={status} kill={kill} /> : <Report death={death} />}
+      {death === undefined ? <Quiet status={status} kill={kill} /> : <Report death={death} status={status} />}
     </section>
   );
 }
@@ -33,18 +39,19 @@ function describeProtection(status: Status): string {
   const elsewhere = describeOwnSessions(status);
   if (elsewhere !== null) return `${elsewhere}.`;
   if (losesSessions(status)) return 'Sessions have no buddies in this cluster. If a node dies, its sessions end.';
-  if (!nodesHoldSessions(status)) return 'Sessions are stored outside the nodes, so they are kept if a node dies.';
+  if (!nodesHoldSessions(status)) return `${describeStore(status)} If a node dies, no session ends.`;
   const reader =
     status.nodes.length > 1 ? 'the other nodes read its log and serve' : 'its next process reads the log and serves';
   return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
 }
 
-function Report({ death }: { death: DeathReport }) {
+function Report({ death, status }: { death: DeathReport; status: Status }) {
   const { node, sessions, took, lost, how, at, successor, downMs } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
   const isCounted = successor !== 'buddies' || hosts.reduce((sum, [, count]) => sum + count, 0) === sessions;
+  const isInStore = !nodesHoldSessions(status) && describeOwnSessions(status) === null;
   const steps: readonly (readonly [string, number | null])[] = [
     // Only a kill by the supervisor has a known start.
     ...(death.detectedMs === null ? [] : [['Death detected', death.detectedMs] as const]),
@@ -66,7 +73,8 @@ function Report({ death }: { death: DeathReport }) {
     <>
       <h2 id="story">
         {node} died
-        {sessions !== null && sessions > 0 && lost === 0 && death.ownSessions === undefined
+        {isInStore && `, its sessions are in ${storeNameOf(status)}`}
+        {!isInStore && sessions !== null && sessions > 0 && lost === 0 && death.ownSessions === undefined
           ? `, ${isCounted ? 'its' : 'about'} ${countOf(sessions, 'session')} survived`
           : ''}
       </h2>
@@ -78,6 +86,7 @@ function Report({ death }: { death: DeathReport }) {
           <code>{death.error}</code>
         </p>
       )}
+      {isInStore && <p>{describeStore(status)}</p>}
       {hosts.length > namesMax && <p>{hosts.length} nodes took over its sessions.</p>}
       {hosts.length > 0 && hosts.length <= namesMax && (
         <p class="took">

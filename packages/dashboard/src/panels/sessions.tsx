@@ -56,7 +56,14 @@ function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
               <i style={{ width: `${((100 * session.bytes) / most).toFixed(1)}%` }} />
             </span>
             <span class="share">{formatBytes(session.bytes)}</span>
-            <small>on {session.node}</small>
+            <small>
+              on {session.node}
+              {session.attributes.slice(0, 1).map(([name, bytes]) => (
+                <span key={name}>
+                  , {formatBytes(bytes)} in <code>{name}</code>
+                </span>
+              ))}
+            </small>
           </li>
         ))}
       </ul>

@@ -1,5 +1,5 @@
 import type { Status } from '@limpet/supervisor';
-import { describeOwnSessions, losesSessions } from '../actions/preview.ts';
+import { describeOwnSessions, losesSessions, nodesHoldSessions, storeNameOf } from '../actions/preview.ts';
 import { countOf } from '../style/format.ts';
 
 /** The state of the cluster in one line. Planned work, such as a drain or a restart, is not a problem. */
@@ -12,6 +12,7 @@ export function summarize(status: Status): { readonly isProblem: boolean; readon
   if (status.appSessions === null) return { isProblem: false, text: 'All nodes in service are up' };
   const elsewhere = describeOwnSessions(status);
   if (elsewhere !== null) return { isProblem: status.appSessions?.keptIn === 'memory', text: elsewhere };
+  if (!nodesHoldSessions(status)) return { isProblem: false, text: `Sessions are in ${storeNameOf(status)}` };
   const isProblem = losesSessions(status);
   return { isProblem, text: isProblem ? 'Sessions end when their node dies' : 'Sessions survive a crash' };
 }
@@ -35,6 +36,6 @@ function progressOf({ restarts, moving }: Status): string | null {
   if (restarts.length === 1) return `Restarting ${restarts[0]}`;
   return (
     moving &&
-    `${moving.node} is ${moving.kind === 'drain' ? 'draining' : 'joining'}: ${countOf(moving.left, 'session')} left to move`
+    `${moving.node} is ${moving.kind === 'drain' ? 'draining' : 'joining'}: about ${countOf(moving.left, 'session')} left to move`
   );
 }

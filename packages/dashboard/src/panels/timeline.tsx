@@ -20,13 +20,16 @@ function Events({ happenings }: { happenings: readonly Happening[] }) {
           <li key={event.id} data-kind={isGoodNews(event) ? 'recovery' : event.kind}>
             <time>{formatTime(event.at)}</time>
             <Mark path={isGoodNews(event) ? done : marks[event.kind]} />
-            <span>{event.text}</span>
+            <span>{joinCounts(event.text)}</span>
           </li>
         ))}
       </ol>
     </section>
   );
 }
+
+/** Keeps a node and its count, as in `n3 (12)`, on one line. */
+const joinCounts = (text: string): string => text.replace(/ (?=\(\d+\))/g, '\u00a0');
 
 /** A death is reported twice, the second time with its outcome. */
 const isGoodNews = ({ recovered, report }: Happening): boolean =>
