@@ -1,37 +1,17 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { transfersMax } from '../../packages/demo/src/bank/transfer.ts';
 import { hasProgram, startMemcached, startRedis } from '../../packages/session/testing/server.ts';
-import { tableUnder } from '../house/markdown.ts';
-import { repositoryRoot } from '../house/tree.ts';
 import { Client } from '../support/client.ts';
-import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
-import { runCommand } from '../support/command.ts';
+import type { SpawnedCluster } from '../support/cluster.ts';
+import { ideas, run, startDemo } from '../support/docs/readme-ideas.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** The rows of the README's table of ideas, run as they are written. Only the ports differ, and under a store the number of nodes. */
 
-const rows = tableUnder(readFileSync(join(repositoryRoot, 'README.md'), 'utf8'), '## Six ideas to try').slice(2);
-const commands = rows.flatMap(([, cell = '']) => [...cell.matchAll(/`(npm [^`]+)`/g)].map(([, one = '']) => one));
+const commands = ideas.flatMap((idea) => idea.commands);
 const [kill = '', scale = '', top = '', canary = '', redis = '', memcached = '', sealed = ''] = commands;
 
 const pages = ['/overview', '/balance', '/transactions', '/transfer', '/preferences'];
-
-function startDemo(command: string, nodes: number): Promise<SpawnedCluster> {
-  const folder = temporaryFolder();
-  const ports = { LIMPET_PORT: '0', LIMPET_ADMIN_PORT: '0' };
-  const env = { ...ports, LIMPET_NODES: String(nodes), LIMPET_RUN_DIR: join(folder, '.limpet') };
-  const through = () => ['bash', '-c', `cd '${repositoryRoot}' && exec ${command}`];
-  return startCluster({ folder, nodes, env, through });
-}
-
-async function run({ runDir }: SpawnedCluster, command: string): Promise<string> {
-  const options = { folder: repositoryRoot, env: { LIMPET_RUN_DIR: runDir }, timeoutMs: 90_000 };
-  const { code, stdout, stderr } = await runCommand('bash', ['-c', command], options);
-  expect(code, `${command}: ${stderr}`).toBe(0);
-  return stdout;
-}
 
 async function submit(user: Client, path: string, fields: Record<string, string>): Promise<void> {
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
@@ -74,7 +54,7 @@ async function useEveryPage(cluster: SpawnedCluster, { survivesKill = true } = {
 
 describe("the README's ideas", () => {
   test('have no command that these tests leave out', () => {
-    expect([rows.length, commands.length]).toEqual([6, 7]);
+    expect([ideas.length, commands.length]).toEqual([6, 7]);
   });
 
   test('show a kill, more nodes, the largest session and a canary on the running demo', async () => {

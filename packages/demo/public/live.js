@@ -1,4 +1,4 @@
-// Polls which node serves the session, and updates the banner when that changes.
+// Polls which node serves the session and how large the session is, and updates the page.
 const everyMs = 1500;
 const banner = document.getElementById('banner');
 const { live } = document.body.dataset;
@@ -13,7 +13,11 @@ function show(fact, text, strong, more = '') {
   chip.replaceChildren(text, bold, more);
 }
 
-const sizeOf = (bytes) => (bytes < 1024 ? `, ${bytes} B` : `, ${(bytes / 1024).toFixed(1)} KiB`);
+function fill(selector, text) {
+  for (const element of document.querySelectorAll(selector)) element.textContent = text;
+}
+
+const sizeOf = (bytes) => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KiB`);
 
 // A screen reader announces every change of the banner, so the elapsed seconds are updated only rarely.
 const wordsOf = (text) => text.replace(/\d+ (s|min) ago/, '');
@@ -44,12 +48,15 @@ async function look() {
   const me = await answer.json();
   show('node', 'answered by ', me.node ?? 'this process');
   show('buddy', 'If it dies, its buddy takes over: ', me.buddy, '.');
-  for (const name of document.querySelectorAll('[data-node]')) name.textContent = me.node;
+  fill('[data-node]', me.nodeToKill);
+  document.querySelector('button[name="node"]')?.setAttribute('value', me.nodeToKill);
+  if (me.bytes !== null) fill('[data-size]', sizeOf(me.bytes));
+  if (me.cookieBytes !== null) fill('[data-cookie]', `${me.cookieBytes.toLocaleString('en')} bytes`);
   show(
     'session',
     'session version ',
     me.version === null ? null : String(me.version),
-    me.bytes === null ? '' : sizeOf(me.bytes),
+    me.bytes === null ? '' : `, ${sizeOf(me.bytes)}`,
   );
   say(me.moved, me.hasLostChanges);
   return true;
@@ -63,4 +70,5 @@ async function watch() {
   if (again) setTimeout(watch, everyMs);
 }
 
-if (banner && live !== undefined) setTimeout(watch, everyMs);
+// At once, because the page shows the sizes from before its own changes to the session.
+if (banner && live !== undefined) watch();

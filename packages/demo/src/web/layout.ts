@@ -1,7 +1,9 @@
+import { ballastStepBytes } from './ballast.ts';
 import { downSeconds } from './kill-routes.ts';
 import type { ResponseMeta } from './response-meta.ts';
 import { appVersion, nodeName } from './session-location.ts';
 import type { Preferences } from './state.ts';
+import type { Store } from './store.ts';
 
 /** Text that is already HTML. Made by `html` only, so that every string from outside is escaped on its way in. */
 export class Html {
@@ -82,19 +84,49 @@ const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `$
 export interface PageFacts extends ResponseMeta {
   readonly mayKill: boolean;
   readonly dashboardUrl: string | null;
+  readonly store: Store;
+  /** Why the session has not grown, and whether it is still whole. */
+  readonly refusal: { readonly why: string; readonly state: string | null } | null;
 }
 
-/** Names the visitor's node and its buddy, and says how to kill the node. `live.js` keeps the names up to date. */
-const nodePanel = ({ node, buddy, mayKill, dashboardUrl }: PageFacts): Html | null =>
-  node === null
+/** Says where the session is, and what happens to it if a node dies. */
+function whereabouts({ node, buddy, store, cookieBytes }: PageFacts): Html {
+  if (store.kind === 'sealed')
+    return html`Any node can serve you: your session is in an encrypted cookie of <b data-cookie>${cookieBytes?.toLocaleString('en') ?? null} bytes</b>.`;
+  const fate =
+    store.kind === 'repository'
+      ? html`Your session is in <b>${store.name}</b>, where every node can read it.`
+      : html`<span data-fact="buddy"${buddy === null ? html` hidden` : null}>If it dies, its buddy takes over: <b>${buddy}</b>.</span>`;
+  return html`Node <b data-node>${node}</b> serves you.
+${fate}`;
+}
+
+/** A sealed cookie has no room for ballast. */
+const ballastRow = ({ store, bytes }: PageFacts): Html | null =>
+  store.kind === 'sealed'
     ? null
-    : html`<section class="cluster" aria-label="Your node">
-<div><p>Node <b data-node>${node}</b> serves you.
-<span data-fact="buddy"${buddy === null ? html` hidden` : null}>If it dies, its buddy takes over: <b>${buddy}</b>.</span></p>
+    : html`<div class="row"><p>Your session has <b data-size>${formatBytes(bytes ?? 0)}</b>.</p>
+<form method="post" action="/grow"><button class="quiet">Grow it by ${ballastStepBytes / 1024} KiB</button>
+<button class="quiet" formaction="/shrink">Shrink it</button></form></div>`;
+
+/** Lets the visitor kill a node and bloat the session. `live.js` keeps the names and sizes up to date. */
+function nodePanel(facts: PageFacts): Html | null {
+  const { nodeToKill: node, mayKill, dashboardUrl } = facts;
+  if (node === null) return null;
+  return html`<section class="cluster" aria-label="Your session in the cluster">
+<div class="row"><div><p>${whereabouts(facts)}</p>
 <p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p></div>
-${mayKill ? html`<form method="post" action="/kill"><button class="quiet">Kill <span data-node>${node}</span> for ${downSeconds} s</button></form>` : null}
+${mayKill ? html`<form method="post" action="/kill"><button class="quiet" name="node" value="${node}">Kill <span data-node>${node}</span> for ${downSeconds} s</button></form>` : null}</div>
+${ballastRow(facts)}
+${
+  facts.refusal === null
+    ? null
+    : html`<div role="alert"><p class="problem">Limpet has refused the change: ${facts.refusal.why}.</p>
+<p class="${facts.hasLostChanges ? 'problem' : 'done'}">${facts.refusal.state}</p></div>`
+}
 ${dashboardUrl === null ? null : html`<p>Watch all nodes on <a href="${dashboardUrl}" target="_blank" rel="noreferrer">the dashboard</a>. For its buttons, open the address that <code>npm run dashboard</code> prints.</p>`}
 </section>`;
+}
 
 /** Shows where the response came from. `live.js` keeps the first two chips up to date. */
 const chips = (facts: ResponseMeta): Html => html`<p class="chips" id="chips">

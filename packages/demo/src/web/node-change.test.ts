@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
 import { decideMove, formatMove, isOver, moveShownMs, type NodeChange } from './session-location.ts';
+import { storeOf } from './store.ts';
 
 const now = 1_000_000;
 const seen = { node: 'n2', at: now - 60_000 };
-const told = (moved: NodeChange | null): string | null => moved && formatMove(moved, now);
+const told = (moved: NodeChange | null, store = 'buddy'): string | null =>
+  moved && formatMove(moved, now, storeOf(store));
 
 test('reports no move when the node is the same and has not died', () => {
   expect(decideMove(seen, null, 'n2', now, null)).toBeNull();
@@ -11,6 +13,15 @@ test('reports no move when the node is the same and has not died', () => {
 
 test('says when the node died and which one serves now', () => {
   expect(told(decideMove(seen, null, 'n4', now, now - 3_100))).toBe('n2 died 3 s ago. Its buddy n4 serves you now.');
+});
+
+test.each([
+  ['rediss://cache.example:6379', 'n4 has read your session from Redis, and serves you now.'],
+  ['memcached://127.0.0.1', 'n4 has read your session from memcached, and serves you now.'],
+  ['./redis.mjs', 'n4 has read your session from Redis, and serves you now.'],
+  ['sealed', 'It held nothing of yours: your session is in your cookie.'],
+])('credits the store %s, and no buddy', (store, text) => {
+  expect(told(decideMove(seen, null, 'n4', now, now - 3_100), store)).toBe(`n2 died 3 s ago. ${text}`);
 });
 
 test('names both nodes when no death is known', () => {

@@ -2,11 +2,13 @@ import { randomUUID } from 'node:crypto';
 import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory, type TransferHistory } from '../bank/transfer.ts';
+import { addBallast } from './ballast.ts';
+import { currentStore } from './cluster-settings.ts';
 import { readAccount, readPreferences, transfer } from './input.ts';
 import { dashboardUrl, mayKill } from './kill-routes.ts';
 import type { Html, PageFacts } from './layout.ts';
 import { openPage, page } from './layout.ts';
-import { countPage, resetPageCount } from './page-count.ts';
+import { countPage, describePageCount, resetPageCount } from './page-count.ts';
 import { balancePage, overviewPage, preferencesPage, signInPage, transactionsPage, transferPage } from './pages.ts';
 import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
@@ -14,8 +16,14 @@ import { defaultPreferences, endSession, type Preferences, sessionOf, startSessi
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
-function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
-  const facts = { ...responseMetaOf(req, res, source), mayKill: mayKill(req), dashboardUrl: dashboardUrl(req) };
+function factsOf(req: Request, res: Response, source: DataSource, refusal: PageFacts['refusal'] = null): PageFacts {
+  const facts = {
+    ...responseMetaOf(req, res, source),
+    mayKill: mayKill(req),
+    dashboardUrl: dashboardUrl(req),
+    store: currentStore(),
+    refusal,
+  };
   countPage(req, res);
   return facts;
 }
@@ -25,14 +33,21 @@ export function pageRoutes(ledger: Ledger): Router {
   routes.use(recordMove);
 
   /** Renders a page that needs the summary. Anonymous users are redirected to the start page. */
-  async function show(req: Request, res: Response, title: string, path: string, render: Render): Promise<void> {
+  async function show(
+    req: Request,
+    res: Response,
+    title: string,
+    path: string,
+    render: Render,
+    refusal: PageFacts['refusal'] = null,
+  ): Promise<void> {
     const session = sessionOf(req);
     const { account } = session;
     if (account === undefined) return res.redirect(303, '/');
     const { summary, source } = await summaryOf(session, account, ledger);
     const preferences = session.preferences ?? defaultPreferences;
     const content = render(summary, session.purse ?? emptyTransferHistory, preferences);
-    res.send(page(title, path, account, preferences, factsOf(req, res, source), content));
+    res.send(page(title, path, account, preferences, factsOf(req, res, source, refusal), content));
   }
 
   routes.get('/', (req, res) => {
@@ -74,6 +89,18 @@ export function pageRoutes(ledger: Ledger): Router {
     res.status(result.status);
     const form = { key: randomUUID(), problem: `Not sent: ${result.why}.`, done: null };
     await show(req, res, 'Transfer', '/transfer', (...data) => transferPage(form, ...data));
+  });
+
+  routes.post('/grow', async (req, res, next) => {
+    if (currentStore().kind === 'sealed') return next();
+    const why = sessionOf(req).account === undefined ? null : await addBallast(req);
+    if (why === null) return res.redirect(303, '/overview');
+    res.status(409);
+    await show(req, res, 'Overview', '/overview', overviewPage, { why, state: describePageCount(req) });
+  });
+  routes.post('/shrink', (req, res) => {
+    delete sessionOf(req).ballast;
+    res.redirect(303, '/overview');
   });
 
   routes.get('/preferences', (req, res) => {

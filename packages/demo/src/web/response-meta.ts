@@ -1,7 +1,9 @@
 import type { NextFunction, Request, Response } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
+import { currentStore } from './cluster-settings.ts';
 import { describePageCount, hasLostChanges } from './page-count.ts';
 import {
+  cookieBytesOf,
   decideMove,
   diedAt,
   formatMove,
@@ -25,6 +27,10 @@ export interface ResponseMeta extends ShownLocation {
   /** `n2 died 3 s ago. Its buddy n4 serves you now. …`; null when nothing moved lately. */
   readonly moved: string | null;
   readonly hasLostChanges: boolean;
+  /** The node that the page offers to kill. With sealed cookies it is that of the last page, whichever node responds now. */
+  readonly nodeToKill: string | null;
+  /** The size of the cookie that the browser has sent; null unless the session is sealed in it. */
+  readonly cookieBytes: number | null;
 }
 
 /** Starts the clock that `responseMetaOf` reads. */
@@ -38,7 +44,8 @@ const formatMs = (ms: number): string => (ms < 1 ? ms.toFixed(1) : String(Math.r
 export function responseMetaOf(req: Request, res: Response, source: DataSource): ResponseMeta {
   const startedAt: unknown = res.locals.startedAt;
   const ms = typeof startedAt === 'number' ? performance.now() - startedAt : 0;
-  const { moved } = sessionOf(req);
+  const { moved, seen } = sessionOf(req);
+  const store = currentStore();
   const now = Date.now();
   const warm = source === 'session';
   return {
@@ -47,8 +54,11 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
     source,
     warm,
     told: `${warm ? 'warm' : 'cold'}: ${formatMs(ms)} ms, from the ${source}`,
-    moved: moved && !isOver(moved, now) ? `${formatMove(moved, now)} ${describePageCount(req) ?? ''}`.trim() : null,
+    moved:
+      moved && !isOver(moved, now) ? `${formatMove(moved, now, store)} ${describePageCount(req) ?? ''}`.trim() : null,
     hasLostChanges: hasLostChanges(req),
+    nodeToKill: seen?.node ?? nodeName,
+    cookieBytes: store.kind === 'sealed' ? cookieBytesOf(req) : null,
   };
 }
 
@@ -58,9 +68,13 @@ export function recordMove(req: Request, _res: Response, next: NextFunction): vo
   if (nodeName !== null && session.account !== undefined) {
     const now = Date.now();
     const seen = session.seen ?? null;
-    const moved = seen && decideMove(seen, session.moved ?? null, nodeName, now, diedAt(seen.node, now));
-    if (moved) session.moved = moved;
-    if (moved || !seen) session.seen = { node: nodeName, at: now };
+    const isSealed = currentStore().kind === 'sealed';
+    const earlier = isSealed ? null : (session.moved ?? null);
+    const moved = seen && decideMove(seen, earlier, nodeName, now, diedAt(seen.node, now));
+    // Any node serves a sealed session, so only a death is news. A poll that rewrote the cookie could undo the change of a parallel page.
+    const isNews = moved !== null && (!isSealed || moved.diedAt !== null);
+    if (isNews) session.moved = moved;
+    if (isNews || !seen || (moved && req.baseUrl !== '/api')) session.seen = { node: nodeName, at: now };
   }
   next();
 }

@@ -1,4 +1,5 @@
 import type { Request } from 'express';
+import type { Store } from './store.ts';
 
 /** Where a session lives, as Limpet's runtime tells it. */
 export interface ShownLocation {
@@ -15,6 +16,7 @@ interface RuntimeApi {
   readonly placement?: (req: Request) => ShownLocation | null;
   readonly diedAgoMs?: (node: string) => number | null;
   readonly runDir?: string;
+  readonly cookieName?: string;
 }
 
 const runtime = (): RuntimeApi =>
@@ -38,6 +40,12 @@ export function locationOf(req: Request): ShownLocation {
     version: place?.version ?? null,
     bytes: place?.bytes ?? null,
   };
+}
+
+/** The size of the session cookie that the request has brought, with its name. */
+export function cookieBytesOf(req: Request): number {
+  const start = `${runtime().cookieName}=`;
+  return (req.headers.cookie ?? '').split(/; */).find((cookie) => cookie.startsWith(start))?.length ?? 0;
 }
 
 /** When `node` last died (milliseconds since the epoch), null when nothing is known of a death. */
@@ -86,9 +94,12 @@ export function decideMove(
 export const isOver = (moved: NodeChange, now: number): boolean => now - moved.at > moveShownMs;
 
 /** `n2 died 3 s ago. Its buddy n4 serves you now.` */
-export function formatMove(moved: NodeChange, now: number): string {
+export function formatMove(moved: NodeChange, now: number, store: Store): string {
   if (moved.diedAt === null) return `You have moved from ${moved.from} to ${moved.to}.`;
   const died = `${moved.from} died ${formatAgo(now - moved.diedAt)} ago`;
+  if (store.kind === 'sealed') return `${died}. It held nothing of yours: your session is in your cookie.`;
+  if (store.kind === 'repository')
+    return `${died}. ${moved.to} has read your session from ${store.name}, and serves you now.`;
   if (moved.from !== moved.to) return `${died}. Its buddy ${moved.to} serves you now.`;
   return moved.buddy === undefined
     ? `${died}, and was back before your next request.`

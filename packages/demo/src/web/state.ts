@@ -21,6 +21,8 @@ export interface DemoAttributes {
   moved?: NodeChange;
   /** How many pages the user has opened. */
   pages?: number;
+  /** Does nothing but make the session large. */
+  ballast?: string;
   /** `marker` and `counter` are used by `npm run load`. */
   marker?: string;
   counter?: number;
@@ -30,12 +32,14 @@ type ControlCallback = (error?: unknown) => void;
 interface SessionControls {
   regenerate(done: ControlCallback): unknown;
   destroy(done: ControlCallback): unknown;
+  save(): Promise<void>;
+  rollback(): unknown;
 }
 
 /** The session that `session()` put on the request. */
 export const sessionOf = (req: Request): DemoAttributes => (req as unknown as { session: DemoAttributes }).session;
 
-const controlsOf = (req: Request): SessionControls => (req as unknown as { session: SessionControls }).session;
+export const controlsOf = (req: Request): SessionControls => (req as unknown as { session: SessionControls }).session;
 
 const whenDone = (start: (done: ControlCallback) => unknown): Promise<void> =>
   new Promise((resolve, reject) => {

@@ -1,0 +1,13 @@
+/** Where the cluster keeps its sessions. */
+export type Store =
+  | { readonly kind: 'log' | 'sealed' }
+  /** `name` has no address, because every visitor sees it. */
+  | { readonly kind: 'repository'; readonly name: string };
+
+/** `option`: the value of `--store`. */
+export function storeOf(option: string): Store {
+  if (option === 'buddy' || option === 'memory') return { kind: 'log' };
+  if (option === 'sealed') return { kind: 'sealed' };
+  // A module exports a Redis client.
+  return { kind: 'repository', name: option.startsWith('memcached:') ? 'memcached' : 'Redis' };
+}

@@ -1,0 +1,31 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { tableUnder } from '../../house/markdown.ts';
+import { repositoryRoot } from '../../house/tree.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from '../cluster.ts';
+import { runCommand } from '../command.ts';
+
+const commandsIn = (cell = ''): string[] => [...cell.matchAll(/`(npm [^`]+)`/g)].map(([, one = '']) => one);
+
+/** The rows of the README's table of ideas. `further`: the commands in the column "what you see". */
+export const ideas = tableUnder(readFileSync(join(repositoryRoot, 'README.md'), 'utf8'), '## Six ideas to try')
+  .slice(2)
+  .map(([, command, seen = '']) => ({ commands: commandsIn(command), seen, further: commandsIn(seen) }));
+
+/** Runs a command that starts the demo, on free ports. */
+export function startDemo(command: string, nodes: number): Promise<SpawnedCluster> {
+  const folder = temporaryFolder();
+  const ports = { LIMPET_PORT: '0', LIMPET_ADMIN_PORT: '0' };
+  const env = { ...ports, LIMPET_NODES: String(nodes), LIMPET_RUN_DIR: join(folder, '.limpet') };
+  const through = () => ['bash', '-c', `cd '${repositoryRoot}' && exec ${command}`];
+  return startCluster({ folder, nodes, env, through });
+}
+
+/** Runs a command in the clone, expects success, and returns its output. */
+export async function run({ runDir }: SpawnedCluster, command: string): Promise<string> {
+  const options = { folder: repositoryRoot, env: { LIMPET_RUN_DIR: runDir }, timeoutMs: 90_000 };
+  const { code, stdout, stderr } = await runCommand('bash', ['-c', command], options);
+  expect(code, `${command}: ${stderr}`).toBe(0);
+  return stdout;
+}
