@@ -40,7 +40,7 @@ test('says where the sessions are when a node without a buddy is killed', () => 
   const one = snapshotOf([nodeOf('n1')]);
   expect(previewAction('kill', 'n1', one).says[0]).toContain('reads them from the session log');
   expect(previewAction('kill', 'n1', { ...one, status: { ...one.status, store: 'sealed' } }).says[0]).toContain(
-    'outside the nodes',
+    'encrypted cookie',
   );
 });
 

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runDir } from './session-location.ts';
-import { type Store, storeOf } from './store.ts';
+import { type ShownStore, storeOf } from './store.ts';
 
 /** What the demo reads in the cluster's run directory. */
 interface ClusterSettings {
   /** The address on which the site listens. */
   readonly host: string | undefined;
-  readonly store: Store;
+  readonly store: ShownStore;
   readonly adminUrl: string;
   readonly adminToken: string;
 }
@@ -32,4 +32,4 @@ function readSettings(folder: string): ClusterSettings | null {
   }
 }
 
-export const currentStore = (): Store => clusterSettings()?.store ?? { kind: 'log' };
+export const currentStore = (): ShownStore => clusterSettings()?.store ?? { kind: 'log' };

@@ -3,7 +3,7 @@ import { downSeconds } from './kill-routes.ts';
 import type { ResponseMeta } from './response-meta.ts';
 import { appVersion, nodeName } from './session-location.ts';
 import type { Preferences } from './state.ts';
-import type { Store } from './store.ts';
+import type { ShownStore } from './store.ts';
 
 /** Text that is already HTML. Made by `html` only, so that every string from outside is escaped on its way in. */
 export class Html {
@@ -84,7 +84,7 @@ const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `$
 export interface PageFacts extends ResponseMeta {
   readonly mayKill: boolean;
   readonly dashboardUrl: string | null;
-  readonly store: Store;
+  readonly store: ShownStore;
   /** Why the session has not grown, and whether it is still whole. */
   readonly refusal: { readonly why: string; readonly state: string | null } | null;
 }

@@ -1,5 +1,5 @@
 import type { Request } from 'express';
-import type { Store } from './store.ts';
+import type { ShownStore } from './store.ts';
 
 /** Where a session lives, as Limpet's runtime tells it. */
 export interface ShownLocation {
@@ -94,7 +94,7 @@ export function decideMove(
 export const isOver = (moved: NodeChange, now: number): boolean => now - moved.at > moveShownMs;
 
 /** `n2 died 3 s ago. Its buddy n4 serves you now.` */
-export function formatMove(moved: NodeChange, now: number, store: Store): string {
+export function formatMove(moved: NodeChange, now: number, store: ShownStore): string {
   if (moved.diedAt === null) return `You have moved from ${moved.from} to ${moved.to}.`;
   const died = `${moved.from} died ${formatAgo(now - moved.diedAt)} ago`;
   if (store.kind === 'sealed') return `${died}. It held nothing of yours: your session is in your cookie.`;

@@ -1,11 +1,11 @@
 /** Where the cluster keeps its sessions. */
-export type Store =
+export type ShownStore =
   | { readonly kind: 'log' | 'sealed' }
   /** `name` has no address, because every visitor sees it. */
   | { readonly kind: 'repository'; readonly name: string };
 
 /** `option`: the value of `--store`. */
-export function storeOf(option: string): Store {
+export function storeOf(option: string): ShownStore {
   if (option === 'buddy' || option === 'memory') return { kind: 'log' };
   if (option === 'sealed') return { kind: 'sealed' };
   // A module exports a Redis client.
