@@ -114,7 +114,7 @@ export const clientLimitOptions = allTaking('now', {
     reader: whole(1, 100_000),
     byDefault: '1024',
     means:
-      'Maximum number of concurrent requests of one session at each balancer. Eight times as many further requests may wait up to --deadline. A request gets 429 when it has waited that long, or at once if that many wait already. A request that has run for one to two seconds, such as an event stream, no longer counts. With those long requests, a session may run eight times the limit.',
+      'How many requests of one session each balancer passes on at a time. Further ones wait, and get 429 after --deadline. A request that has run for one to two seconds, such as an event stream, makes room for the next. Two ceilings are each eight times this number: one for the requests that run, long ones included, and one for those that wait. When the second is reached, a request gets 429 at once.',
     effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   answerTime: {
