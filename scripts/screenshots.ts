@@ -19,7 +19,7 @@ const perSecond = 200;
 /** Until the nodes are warm, and have run long enough to be restarted at once. */
 const warmMs = 45_000;
 /** The nodes, the failover and the timeline, without the charts below them. */
-const clip = { x: 0, y: 0, width: 1280, height: 604 };
+const clip = { x: 0, y: 0, width: 1280, height: 614 };
 /** A node may be back before the page has shown the takeover. */
 const triesMax = 8;
 const redrawMs = 1_000;
