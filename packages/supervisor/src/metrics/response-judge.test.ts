@@ -242,9 +242,9 @@ describe('a deploy of a site with a route that fails anyway', () => {
     expect(judge.failureOf(byDefault, 'v1')).toContain('10 of its last 20');
   });
 
-  test('gets no excuse from an outage of the old version that is long over', () => {
+  test('gets no excuse from an outage of the old version that has ended 200 requests ago', () => {
     const { judge, report } = deployAt(120_000);
-    for (let second = 0; second < 120; second += 1) report(10, second < 50 ? 10 : 0);
+    for (let second = 0; second < 120; second += 1) report(10, second < 100 ? 10 : 0);
     for (let second = 0; second < 5; second += 1) report(10, 1);
     expect(judge.failureOf(byDefault, 'v1')).toBe('2 of its last 20 requests failed, more than 5 %');
   });

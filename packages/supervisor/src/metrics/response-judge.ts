@@ -15,8 +15,7 @@ export const evidenceMs = 10_000;
 const requestsMin = 20;
 /** A quiet site never has that many at a time. Its deploy is judged by all its requests, once so many have failed. */
 const quietErrorsMin = 5;
-/** What is usual for a version shows in the last minute of its traffic, and in at least so many requests. */
-const usualMs = 60_000;
+/** What is usual for a version shows in the last `evidenceMs` of its traffic, and in at least so many requests. */
 const usualRequestsMin = 200;
 /** Chance seldom raises a count by more than so many standard deviations, although a deploy is judged again with each report. */
 const chanceDeviations = 4;
@@ -122,7 +121,8 @@ export class ResponseJudge {
     for (const [name, record] of this.#versions) {
       const added = takeSample(record, this.#figures.requestsOf(name), readyAtOf(record), nowMs);
       record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(record, sample))]);
-      if (added.length > 0) record.history = lastOf([...record.history, ...added], usualRequestsMin, nowMs - usualMs);
+      if (added.length > 0)
+        record.history = lastOf([...record.history, ...added], usualRequestsMin, nowMs - evidenceMs);
       record.samples = keepRecent([...record.samples, ...added], nowMs);
     }
   }
@@ -190,14 +190,9 @@ export class ResponseJudge {
     if (errorsMax === null || record === undefined) return null;
     const suspect = [recentOf(record), replaced === null ? null : this.#quietOf(record, replaced)];
     // A limit that the operator has chosen holds whatever the old version does.
-    const history = isErrorsDefault && replaced !== null ? this.#historyOf(replaced) : [];
-    // A route may have begun to fail only just now, so the end of the history also counts by itself.
-    const end = lastOf(history, usualRequestsMin, (history.at(-1)?.atMs ?? 0) - evidenceMs);
-    const usual = [sumOf(history), sumOf(end)];
+    const usual = sumOf(isErrorsDefault && replaced !== null ? this.#historyOf(replaced) : []);
     const isTooMany = ({ requests, errors }: ResponseCounts): boolean =>
-      usual.every(
-        (earlier) => failedPercentOf({ requests, errors: errors - explainedErrors(earlier, requests) }) > errorsMax,
-      );
+      failedPercentOf({ requests, errors: errors - explainedErrors(usual, requests) }) > errorsMax;
     const failed = suspect.find((counts) => counts !== null && isTooMany(counts));
     return failed ? `${failed.errors} of its last ${failed.requests} requests failed, more than ${errorsMax} %` : null;
   }
