@@ -69,7 +69,7 @@ export async function startCluster(env = {}, flags = [], folder = null, file = a
   return { url: cluster.url, command, status: cluster.status, whole: () => cluster.settled(), stop: cluster.stop };
 }
 
-/** One exchange; resolves with status, set-cookie and body. */
+/** One exchange; resolves with the status, the first and all lines of Set-Cookie, and the body. */
 export function exchange(target, { method = 'GET', cookie, agent, headers, signal }) {
   return new Promise((resolve, reject) => {
     const outgoing = request(
@@ -80,9 +80,8 @@ export function exchange(target, { method = 'GET', cookie, agent, headers, signa
         incoming.setEncoding('utf8').on('data', (piece) => {
           text += piece;
         });
-        incoming.on('end', () =>
-          resolve({ status: incoming.statusCode, set: incoming.headers['set-cookie']?.[0], text }),
-        );
+        const sets = incoming.headers['set-cookie'] ?? [];
+        incoming.on('end', () => resolve({ status: incoming.statusCode, set: sets[0], sets, text }));
         incoming.on('error', reject);
       },
     );

@@ -5,5 +5,5 @@ import { missingProgram, redisSocket, startRedis as start } from '../../packages
 export async function startRedis() {
   if (missingProgram('redis-server') !== null) return null;
   const server = await start();
-  return { pid: server.pid, url: `unix://${redisSocket(server)}`, stop: server.stop };
+  return { pid: server.pid, port: server.port, url: `unix://${redisSocket(server)}`, stop: server.stop };
 }

@@ -22,7 +22,7 @@ export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one
 export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1 }, userCount = users) {
   const agent = new Agent({ keepAlive: true, maxSockets: 64 });
   const target = new URL(url);
-  const all = Array.from({ length: userCount }, () => ({ cookie: undefined, count: 0, isBusy: false }));
+  const all = Array.from({ length: userCount }, () => ({ cookies: new Map(), count: 0, isBusy: false }));
   let next = 0;
   const click = async (writeEvery) => {
     // A user's requests never overlap, so that its count is known.
@@ -30,9 +30,10 @@ export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1
     const user = all[next++ % userCount];
     const method = user.count === 0 || Math.random() * writeEvery < 1 ? 'POST' : 'GET';
     user.isBusy = true;
-    const { status, set, text } = await exchange(target, { method, cookie: user.cookie, agent });
+    const cookie = [...user.cookies.values()].join('; ');
+    const { status, sets, text } = await exchange(target, { method, cookie, agent });
     user.isBusy = false;
-    user.cookie ??= set?.split(';')[0];
+    for (const line of sets) user.cookies.set(line.split('=')[0], line.split(';')[0]);
     user.count = hasSessions ? user.count + Number(method === 'POST') : 1;
     if (!text.includes(`{"count":${user.count}}`))
       throw new Error(`expected count ${user.count}, got ${status} ${text}`);

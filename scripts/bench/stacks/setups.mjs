@@ -44,11 +44,11 @@ export async function startLimpet(env, { build = null, file: own = appFile, node
   };
 }
 
-/** Calls `start` with the variables for a Redis of its own, and counts that Redis among the setup's processes. */
+/** Calls `start` with the variables and the port of a Redis of its own, and counts that Redis among the setup's processes. */
 async function withRedis(start) {
   const redis = await startRedis();
   if (redis === null) throw new Error('this benchmark needs redis-server');
-  const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url });
+  const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url }, redis.port);
   return {
     ...setup,
     others: [...(setup.others ?? []), redis.pid],
@@ -57,7 +57,7 @@ async function withRedis(start) {
 }
 
 export const startLimpetOnRedis = (env, options = {}) =>
-  withRedis(({ REDIS_URL }) => startLimpet(env, { ...options, flags: ['--store', REDIS_URL] }));
+  withRedis((_, port) => startLimpet(env, { ...options, flags: ['--store', `redis://127.0.0.1:${port}`] }));
 
 export async function startBehindNginx(env, nodes = 2) {
   const nginx = await startNginx(false, { file: appFile, env, nodes });

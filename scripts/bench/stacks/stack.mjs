@@ -62,14 +62,18 @@ async function measureAtRate(setups, perSecond) {
   print(`${perSecond} requests a second, one write in ten`, new Map(await Promise.all(results)));
 }
 
-/** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */
-async function measure(setups, loads, warmUpShare = 1) {
+/**
+ * The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. `leadIn`: the
+ * requests before each round that are not counted.
+ */
+async function measure(setups, loads, { warmUpShare = 1, leadIn = 0 } = {}) {
   for (let round = 0; round < 10; round += 1)
     for (const { load } of setups) await load.run(Math.max(warmUpShare * 3_000, users / 5), connections, 2);
   for (const [name, runRound] of Object.entries(loads)) {
     const results = new Map(setups.map((setup) => [setup.name, []]));
     for (let round = 0; round < rounds; round += 1) {
       for (const setup of [...setups.slice(round % setups.length), ...setups.slice(0, round % setups.length)]) {
+        await setup.load.run(leadIn, connections, 10);
         results.get(setup.name).push(await measureRound(setup, runRound));
       }
     }
@@ -155,7 +159,8 @@ export const benchPage = () =>
   );
 
 /**
- * Sessions with a cart that each click sums up. SIZES picks among the sizes. UNUSED=1 leaves the cart alone. SIDES is a regular expression
+ * Sessions with a cart that each click sums up. SIZES picks among the sizes. UNUSED=1 leaves the cart alone, and COLD=1 counts the first clicks after a pause too.
+ * SIDES is a regular expression
  * that picks among Limpet's rows and `node:cluster`.
  */
 export async function benchSizes() {
@@ -170,11 +175,13 @@ export async function benchSizes() {
     }).filter(([name]) => new RegExp(process.env.SIDES ?? '').test(name));
     // A round takes about as long at every size.
     const share = Math.min(1, 100 / linesByKb[size]);
+    // A setup rests while the others have their turns, and Limpet then releases its decoded values. Two clicks of each user bring them back.
+    const leadIn = process.env.COLD ? 0 : Math.min(2 * users, share * requests);
     const loads = {
       [`${size} KB, full load, one write in ten`]: (load) => load.run(share * requests, connections, 10),
     };
     await compare({ ...Object.fromEntries(starts), [peerName]: () => startPeer(env) }, loads, (setups) =>
-      measure(setups, loads, share),
+      measure(setups, loads, { warmUpShare: share, leadIn }),
     );
   }
 }
