@@ -62,18 +62,14 @@ async function measureAtRate(setups, perSecond) {
   print(`${perSecond} requests a second, one write in ten`, new Map(await Promise.all(results)));
 }
 
-/**
- * The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. `leadIn`: the
- * requests before each round that are not counted.
- */
-async function measure(setups, loads, { warmUpShare = 1, leadIn = 0 } = {}) {
+/** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */
+async function measure(setups, loads, warmUpShare = 1) {
   for (let round = 0; round < 10; round += 1)
     for (const { load } of setups) await load.run(Math.max(warmUpShare * 3_000, users / 5), connections, 2);
   for (const [name, runRound] of Object.entries(loads)) {
     const results = new Map(setups.map((setup) => [setup.name, []]));
     for (let round = 0; round < rounds; round += 1) {
       for (const setup of [...setups.slice(round % setups.length), ...setups.slice(0, round % setups.length)]) {
-        await setup.load.run(leadIn, connections, 10);
         results.get(setup.name).push(await measureRound(setup, runRound));
       }
     }
@@ -159,31 +155,33 @@ export const benchPage = () =>
   );
 
 /**
- * Sessions with a cart that each click sums up. SIZES picks among the sizes. UNUSED=1 leaves the cart alone, and COLD=1 counts the first clicks after a pause too.
- * SIDES is a regular expression
- * that picks among Limpet's rows and `node:cluster`.
+ * Sessions with a cart that each click sums up. SIZES and SIDES pick among the sizes and the sides. UNUSED=1 leaves the cart alone.
+ * Each side has a comparison of its own with the peer. With more setups each would rest for so long that Limpet empties its caches.
  */
 export async function benchSizes() {
-  for (const size of (process.env.SIZES ?? '0.3,3,21,210').split(',')) {
-    if (!(size in linesByKb)) throw new Error(`SIZES takes ${Object.keys(linesByKb).join(', ')}`);
+  for (const size of pick(linesByKb, 'SIZES')) {
     const env = { CART_LINES: String(linesByKb[size]), UNUSED: process.env.UNUSED ?? '' };
-    const starts = Object.entries({
-      ...limpetRows('session()', { ...env, SESSIONS: 'limpet' }),
-      ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }),
-      ...limpetRows('session(), --store redis', { ...env, SESSIONS: 'limpet' }, startLimpetOnRedis),
-      'node:cluster, connect-redis, Redis': () => startNodeCluster(env),
-    }).filter(([name]) => new RegExp(process.env.SIDES ?? '').test(name));
+    const sides = {
+      session: limpetRows('session()', { ...env, SESSIONS: 'limpet' }),
+      unchanged: limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }),
+      redis: limpetRows('session(), --store redis', { ...env, SESSIONS: 'limpet' }, startLimpetOnRedis),
+      cluster: { 'node:cluster, connect-redis, Redis': () => startNodeCluster(env) },
+    };
     // A round takes about as long at every size.
     const share = Math.min(1, 100 / linesByKb[size]);
-    // A setup rests while the others have their turns, and Limpet then releases its decoded values. Two clicks of each user bring them back.
-    const leadIn = process.env.COLD ? 0 : Math.min(2 * users, share * requests);
     const loads = {
       [`${size} KB, full load, one write in ten`]: (load) => load.run(share * requests, connections, 10),
     };
-    await compare({ ...Object.fromEntries(starts), [peerName]: () => startPeer(env) }, loads, (setups) =>
-      measure(setups, loads, { warmUpShare: share, leadIn }),
-    );
+    for (const side of pick(sides, 'SIDES'))
+      await compare({ ...sides[side], [peerName]: () => startPeer(env) }, loads, (all) => measure(all, loads, share));
   }
+}
+
+/** The keys that the variable names, or all. */
+function pick(table, variable) {
+  const names = process.env[variable]?.split(',') ?? Object.keys(table);
+  if (names.every((name) => name in table)) return names;
+  throw new Error(`${variable} takes ${Object.keys(table).join(', ')}`);
 }
 
 /** What each layer adds: the balancer, the worker's wrapping of the app, and the adopted store. */
