@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { bounds, sipKey } from '@limpet/core';
+import { bounds, emptyInput, sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { describeEngine, nextRequest } from './engine-compliance.test-suite.ts';
 import { MemoryEngine, tombstonesMax } from './memory-engine.ts';
@@ -96,4 +96,16 @@ describe('the memory engine', () => {
     expect(after.parse(id)).toBe(id);
     expect(before.parse(after.mint(null))).toBeNull();
   });
+});
+
+test('keeps a session that was used while a test had set the clock back', () => {
+  const { engine, advance } = make();
+  const [id, request] = [engine.mint(null), nextRequest()];
+  const handle = engine.create(id, request);
+  engine.commit(handle, request, emptyInput);
+  advance(-2 * idleMs);
+  engine.touch(handle);
+  engine.close(id, request);
+  advance(2 * idleMs);
+  expect(engine.open(id, nextRequest())).toBe(handle);
 });

@@ -22,6 +22,7 @@ import {
   randomBytes as randomIdBytes,
   type SessionId,
   type SipKey,
+  touch,
 } from '@limpet/core';
 import { type Engine, gone, OpenRecord, type SessionHandle, safe, type Verdict } from './engine.ts';
 
@@ -124,7 +125,7 @@ export class MemoryEngine implements Engine {
   }
 
   touch(handle: SessionHandle): void {
-    (handle as OpenRecord).touchedAt = this.#now();
+    touch(handle as OpenRecord, this.#now());
   }
 
   close(id: SessionId, request: RequestId): void {
