@@ -39,7 +39,8 @@ export class SessionFindings {
   /** By the name of the cookie or header. Null: the middleware is adopted, and has not shown yet whether its ids can be kept. */
   readonly #found = new Map<string, AppSessions | null>();
   readonly #secrets = new Map<string, readonly string[]>();
-  readonly #unadoptedSecrets = new Map<string, () => readonly string[]>();
+  /** Null: several middlewares have this cookie, as for tenants, so no secret stands for it. */
+  readonly #unadoptedSecrets = new Map<string, (() => readonly string[]) | null>();
   readonly #clusterCookie: string;
   #changed: () => void = () => {};
   #checkStore: OwnStoreCheck = () => {};
@@ -52,7 +53,9 @@ export class SessionFindings {
   /** Null while the app has shown no sessions. */
   get current(): AppSessions | null {
     const worst = worstOf(this.#found.values());
-    const unadopted = Array.from(this.#unadoptedSecrets, ([cookie, digests]) => [cookie, digests()] as const);
+    const unadopted = [...this.#unadoptedSecrets].flatMap(([cookie, digests]) =>
+      digests === null ? [] : [[cookie, digests()] as const],
+    );
     return worst && { ...worst, secrets: [...new Map([...unadopted, ...this.#secrets])] };
   }
 
@@ -92,7 +95,8 @@ export class SessionFindings {
 
   /** As `signs`, for a middleware whose requests Limpet does not see. So its secrets are read at each report. */
   signsUnadopted(cookie: string, digests: () => readonly string[]): void {
-    if (this.#unadoptedSecrets.size < namesMax) this.#unadoptedSecrets.set(cookie, digests);
+    if (this.#unadoptedSecrets.has(cookie)) this.#unadoptedSecrets.set(cookie, null);
+    else if (this.#unadoptedSecrets.size < namesMax) this.#unadoptedSecrets.set(cookie, digests);
   }
 
   inOwnStore(from: SessionPackage, name: string, store: object): void {
