@@ -12,7 +12,15 @@ beforeAll(async () => {
   // Fastify's `inject` would otherwise need an ES module of its own, which is no matter of Limpet.
   writeFiles(folder, { 'package.json': JSON.stringify({ overrides: { 'light-my-request': { cookie: '^1' } } }) });
   const runners = ['jest@30', '@babel/plugin-transform-modules-commonjs@7', 'vitest@4', 'supertest'];
-  await install(folder, [await pack(folder), ...runners, 'express', 'express-session', 'fastify', 'hono', 'socket.io']);
+  await install(folder, [
+    await pack(folder),
+    ...runners,
+    'express',
+    'express-session',
+    'fastify',
+    'hono@4',
+    'socket.io',
+  ]);
 }, 900_000);
 
 const manualTest = blocksOf('sessions.md', 'js').find((code) => code.includes("from 'node:test'")) ?? '';
