@@ -321,6 +321,7 @@ function reportReadiness(
   const readiness = new Readiness(welcome.waitReady, () => {
     earlySocket?.close();
     findEsModules();
+    findings.appReady();
     flushCompileCache();
     start.readsInstance ??= findInstanceVariable(memory);
     startMemoryBytes ??= process.memoryUsage.rss();

@@ -41,6 +41,7 @@ export class SessionFindings {
   readonly #secrets = new Map<string, readonly string[]>();
   /** Null: several middlewares have this cookie, as for tenants, so no secret stands for it. */
   readonly #unadoptedSecrets = new Map<string, (() => readonly string[]) | null>();
+  #isAppReady = false;
   readonly #clusterCookie: string;
   #changed: () => void = () => {};
   #checkStore: OwnStoreCheck = () => {};
@@ -54,7 +55,7 @@ export class SessionFindings {
   get current(): AppSessions | null {
     const worst = worstOf(this.#found.values());
     const unadopted = [...this.#unadoptedSecrets].flatMap(([cookie, digests]) =>
-      digests === null ? [] : [[cookie, digests()] as const],
+      digests === null || !this.#isAppReady ? [] : [[cookie, digests()] as const],
     );
     return worst && { ...worst, secrets: [...new Map([...unadopted, ...this.#secrets])] };
   }
@@ -97,6 +98,12 @@ export class SessionFindings {
   signsUnadopted(cookie: string, digests: () => readonly string[]): void {
     if (this.#unadoptedSecrets.has(cookie)) this.#unadoptedSecrets.set(cookie, null);
     else if (this.#unadoptedSecrets.size < namesMax) this.#unadoptedSecrets.set(cookie, digests);
+  }
+
+  /** Until then the app may be making further middlewares, so the secret of its first one is not reported. */
+  appReady(): void {
+    this.#isAppReady = true;
+    if (this.#unadoptedSecrets.size > 0) this.#changed();
   }
 
   inOwnStore(from: SessionPackage, name: string, store: object): void {
