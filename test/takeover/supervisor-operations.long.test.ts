@@ -34,12 +34,13 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
   // The drain cannot end while these take over no sessions. One stopped worker alone would be killed as hung.
   const stopped = await Promise.all(['n1', 'n2'].map((node) => first.kill(node, 'SIGSTOP')));
   const drain = runLimpet(['drain', 'n3', '--run-dir', first.runDir], { timeoutMs: 60_000 });
-  // The view is there first, then the wish: a supervisor that dies in between has promised nothing.
+  // The wish and the view are written one after the other, and the kill has to come after both.
   const desired = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
-  await waitUntil(desired, { what: 'the wish' });
+  const readLeaving = () => new ViewHistory(join(first.runDir, 'views.json')).newest?.leaving;
+  await waitUntil(() => desired() && readLeaving()?.includes('n3'), { what: 'the wish and its view' });
   await killSupervisor(first);
   for (const pid of stopped) process.kill(pid, 'SIGCONT');
-  const leaving = new ViewHistory(join(first.runDir, 'views.json')).newest?.leaving;
+  const leaving = readLeaving();
   await drain;
   const second = await startAgain(first, { waitReady: false });
   await waitUntil(() => eventOf(second, 'ready'), { what: 'the second start' });
