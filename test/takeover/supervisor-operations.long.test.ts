@@ -37,7 +37,7 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
   // The wish and the view are written one after the other, and the kill has to come after both.
   const desired = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
   const readLeaving = () => new ViewHistory(join(first.runDir, 'views.json')).newest?.leaving;
-  await waitUntil(() => desired() && readLeaving()?.includes('n3'), { what: 'the wish and its view' });
+  await waitUntil(() => desired() && readLeaving()?.length === 1, { what: 'the wish and its view' });
   await killSupervisor(first);
   for (const pid of stopped) process.kill(pid, 'SIGCONT');
   const leaving = readLeaving();
