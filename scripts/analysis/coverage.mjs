@@ -1,4 +1,5 @@
 // Runs the tests that its arguments select, with counters in every process, and then reports. After Ctrl-C it reports what has run.
+// With `--add` it keeps the counts of earlier runs, which must be of the same build.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,10 +8,11 @@ import { reportCoverage } from './report-coverage.mjs';
 const everyday = ['unit', 'isolated', 'mocked', 'cluster', 'http', 'http2', 'more', 'long'].map(
   (name) => `--project=${name}`,
 );
-const selection = process.argv.length > 2 ? process.argv.slice(2) : everyday;
+const given = process.argv.slice(2).filter((word) => word !== '--add');
+const selection = given.length > 0 ? given : everyday;
 const recorder = join(import.meta.dirname, 'record-coverage.cjs');
 
-rmSync('coverage', { recursive: true, force: true });
+if (!process.argv.includes('--add')) rmSync('coverage', { recursive: true, force: true });
 mkdirSync('coverage/counts', { recursive: true });
 process.once('SIGINT', () => {});
 const { status } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', ...selection], {
