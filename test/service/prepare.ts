@@ -26,6 +26,7 @@ const earlierReleases = {
   '0.4.0': 'bbbc6b5e',
   '0.5.0': '9adb969d',
   '0.6.0': '74a0382d',
+  '0.7.0': '3ba5b254',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */

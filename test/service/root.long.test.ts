@@ -154,6 +154,7 @@ describe.each([
   ['0.3.0', 'third', 8120],
   ['0.4.0', 'fourth', 8140],
   ['0.6.0', 'sixth', 8190],
+  ['0.7.0', 'seventh', 8200],
 ])('a service with --git that %s has installed', (version, name, port) => {
   const app = appAt(host, `/srv/${name}`, port);
 
