@@ -11,8 +11,9 @@ const depthMax = 64;
 const RealDate = datePrototype.constructor as DateConstructor;
 const timeOf = (date: object): number => RealDate.prototype.getTime.call(date);
 
-/** V8 drops this call from a `for … in` loop, which it does not do for `Object.hasOwn`. */
-const { hasOwnProperty: hasOwn } = Object.prototype;
+/** V8 drops this call from a `for … in` loop. It keeps one through a constant of the module, which the bundler turns into a `var`. */
+// biome-ignore lint/suspicious/noPrototypeBuiltins: V8 would keep a call of `Object.hasOwn` too.
+const hasOwn = (object: object, key: string): boolean => Object.prototype.hasOwnProperty.call(object, key);
 const findGetter: (this: object, key: PropertyKey) => unknown = Reflect.get(Object.prototype, '__lookupGetter__');
 
 type Fields = Record<string, unknown>;
@@ -43,7 +44,7 @@ function isBranch(value: unknown, seen: Set<object>, depth: number): boolean {
   if (prototype === datePrototype) return types.isDate(value);
   if (prototype !== Object.prototype || hasSymbols(value)) return false;
   for (const key in value) {
-    if (!hasOwn.call(value, key)) continue;
+    if (!hasOwn(value, key)) continue;
     if (findGetter.call(value, key) !== undefined || !isBranch((value as Fields)[key], seen, depth + 1)) return false;
   }
   return true;
@@ -64,7 +65,7 @@ export function copyTree(tree: object): object {
   const object: Fields = { ...tree };
   for (const key in object) {
     const part = object[key];
-    if (isObject(part) && hasOwn.call(object, key)) object[key] = copyTree(part);
+    if (isObject(part) && hasOwn(object, key)) object[key] = copyTree(part);
   }
   return object;
 }
@@ -113,7 +114,7 @@ export class TreeSnapshot {
     } else if (tree instanceof RealDate) parts[at++] = timeOf(tree);
     else {
       for (const key in tree) {
-        if (!hasOwn.call(tree, key)) continue;
+        if (!hasOwn(tree, key)) continue;
         parts[at++] = key;
         parts[at++] = (tree as Fields)[key];
       }
@@ -145,7 +146,7 @@ export class TreeSnapshot {
           if (prototype !== Object.prototype || (isValidation && hasSymbols(object))) return false;
           const end = at + 2 * size;
           for (const key in object) {
-            if (!hasOwn.call(object, key)) continue;
+            if (!hasOwn(object, key)) continue;
             if (key !== parts[at++] || !Object.is((object as Fields)[key], parts[at++])) return false;
           }
           if (at !== end) return false;
