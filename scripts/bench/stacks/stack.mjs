@@ -24,6 +24,7 @@ const [connections, rate, rateMs] = [32, 500, 3_000];
 const [steadyRoundMs, settleRounds] = [10_000, 3];
 /** Work that follows a response counts too, such as the other workers' reading of the log. */
 const afterRoundMs = 150;
+const [turnsPerRound, warmUpTurns] = [6, 30];
 
 /** Each runs one round, and resolves with the number of its requests. */
 const mixed = { 'full load, one write in ten': (load) => load.run(requests, connections, 10) };
@@ -39,14 +40,22 @@ const linesByKb = { 0.3: 3, 3: 30, 21: 200, 210: 2_000 };
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
-/** Resolves with the costs of one request of the round. */
-async function measureRound(setup, runRound) {
+/** Begins to count the setup's processor time. The result gives the costs of one of `count` requests since then. */
+function startCounting(setup) {
   const spent = () => [setup.workers, setup.front, setup.others].map((pids) => sum(pids.map(cpuOf)));
   const before = spent();
+  return (count) => {
+    const [workers, front, others] = spent().map((us, at) => (us - before[at]) / count);
+    return { workers, front, others, all: workers + front + others, mb: sum(setup.workers.map(residentMb)) };
+  };
+}
+
+/** Resolves with the costs of one request of the round. */
+async function measureRound(setup, runRound) {
+  const costsOf = startCounting(setup);
   const count = await runRound(setup.load);
   await sleep(afterRoundMs);
-  const [workers, front, others] = spent().map((us, at) => (us - before[at]) / count);
-  return { workers, front, others, all: workers + front + others, mb: sum(setup.workers.map(residentMb)) };
+  return costsOf(count);
 }
 
 /** The load is light, so the setups run at the same time, and without pauses in which work could hide. */
@@ -63,9 +72,9 @@ async function measureAtRate(setups, perSecond) {
 }
 
 /** The setups take turns, so that other work on the machine affects all alike. Each round begins with another one. */
-async function measure(setups, loads, warmUpShare = 1) {
+async function measure(setups, loads) {
   for (let round = 0; round < 10; round += 1)
-    for (const { load } of setups) await load.run(Math.max(warmUpShare * 3_000, users / 5), connections, 2);
+    for (const { load } of setups) await load.run(Math.max(3_000, users / 5), connections, 2);
   for (const [name, runRound] of Object.entries(loads)) {
     const results = new Map(setups.map((setup) => [setup.name, []]));
     for (let round = 0; round < rounds; round += 1) {
@@ -75,6 +84,24 @@ async function measure(setups, loads, warmUpShare = 1) {
     }
     print(name, results);
   }
+}
+
+/**
+ * For expensive requests. If a setup rested for the others' whole rounds, Limpet would empty its caches, as it does not under a steady load.
+ * So a round consists of short turns, and what a setup does between its turns counts too.
+ */
+async function measureInShortTurns(setups, { title, perTurn }) {
+  const runTurns = async (turns) => {
+    for (let turn = 0; turn < turns; turn += 1) for (const { load } of setups) await load.run(perTurn, connections, 10);
+  };
+  await runTurns(Math.max(warmUpTurns, (3 * users) / perTurn));
+  const results = new Map(setups.map(({ name }) => [name, []]));
+  for (let round = 0; round < rounds; round += 1) {
+    const counters = setups.map(startCounting);
+    await runTurns(turnsPerRound);
+    for (const [at, { name }] of setups.entries()) results.get(name).push(counters[at](turnsPerRound * perTurn));
+  }
+  print(title, results);
 }
 
 function print(load, results) {
@@ -169,11 +196,10 @@ export async function benchSizes() {
     };
     // A round takes about as long at every size.
     const share = Math.min(1, 100 / linesByKb[size]);
-    const loads = {
-      [`${size} KB, full load, one write in ten`]: (load) => load.run(share * requests, connections, 10),
-    };
+    const perTurn = Math.ceil((share * requests) / turnsPerRound);
+    const load = { title: `${size} KB, full load, one write in ten`, perTurn };
     for (const side of pick(sides, 'SIDES'))
-      await compare({ ...sides[side], [peerName]: () => startPeer(env) }, loads, (all) => measure(all, loads, share));
+      await compare({ ...sides[side], [peerName]: () => startPeer(env) }, load, measureInShortTurns);
   }
 }
 
