@@ -27,7 +27,7 @@ const signs: readonly RegExp[] = [
   /\b(?:Object\.(?:assign|definePropert\w+)|Reflect\.set)\((?:fs|process|server|socket|stream|module|owner|(?:\w+\.)?prototype)\b/,
   /getOwnPropertySymbols\(\w+\)\.find/,
   /\bsyncBuiltinESMExports\(/,
-  /\bserver\.removeAllListeners\(|\bsocket\.listeners\('data'\)/,
+  /\bserver\.removeAllListeners\(|\btakeListeners\(|\bsocket\.listeners\('data'\)/,
 ];
 
 /** The forms in which code uses a private or undocumented name, which is the first group. */

@@ -5,6 +5,7 @@ import { assert, SwapRemoveSet } from '@limpet/core';
 import { readDirectly, SocketWriter, stopReadingDirectly } from '../connection/bytes.ts';
 import { closeIfStillIdle, isEndedByClient, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
+import { takeListeners } from '../connection/take-listeners.ts';
 import { addressOf } from '../http/addresses.ts';
 import { emptyBody, type RequestBody } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
@@ -35,11 +36,7 @@ export class FastLane {
     this.#server = server;
     this.context = context;
     const event = server instanceof TlsServer ? 'secureConnection' : 'connection';
-    const listeners = server.listeners(event) as ((socket: Socket) => void)[];
-    server.removeAllListeners(event);
-    this.#passToCarefulLane = (socket) => {
-      for (const listener of listeners) listener.call(server, socket);
-    };
+    this.#passToCarefulLane = takeListeners(server, event);
     server.on(event, (socket: Socket) => this.#accept(socket));
   }
 

@@ -5,6 +5,7 @@ import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-li
 import { InputTimeout, platform, spareUnsentResponses } from '@limpet/transport';
 import { setKeepAliveTimeout } from '../connection/closing.ts';
 import { SendQueues } from '../connection/send-queues.ts';
+import { takeListeners } from '../connection/take-listeners.ts';
 import { closeOnTlsError, type Tls } from '../connection/tls.ts';
 import { FastLane } from '../fast-lane/fast-lane.ts';
 import { addressOf } from '../http/addresses.ts';
@@ -194,8 +195,7 @@ export class HttpListener {
 
 /** After the TLS handshake, passes each connection to the negotiated HTTP version, unless its client has reset it. */
 function guardHandshakes(server: Http1Server, http2: Http2Listener | null): void {
-  const http1Listeners = server.listeners('secureConnection');
-  server.removeAllListeners('secureConnection');
+  const serveHttp1 = takeListeners(server, 'secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
     // The TLS socket is a new object, so its address has not been read yet.
     if (addressOf(socket) === '') closeUnidentified(socket);
@@ -203,7 +203,7 @@ function guardHandshakes(server: Http1Server, http2: Http2Listener | null): void
     else {
       // As without TLS, a client that has ended its half still gets its response.
       socket.allowHalfOpen = true;
-      for (const listener of http1Listeners) listener.call(server, socket);
+      serveHttp1(socket);
     }
   });
 }

@@ -2,6 +2,7 @@ import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { ClientLimits } from '@limpet/config';
 import { hungUpEvent } from '../connection/closing.ts';
+import { takeListeners } from '../connection/take-listeners.ts';
 import { addressOf, parseAddress } from '../http/addresses.ts';
 import { refuseBytes } from '../http1/refusal.ts';
 import { refusedMax } from '../limits/limits.ts';
@@ -102,8 +103,7 @@ export function limitConnections(
   enter: (socket: Socket) => void,
   onRefusal: (limit: 'connections' | 'addressConnections') => void = () => {},
 ): void {
-  const [serve] = server.listeners('connection');
-  server.removeAllListeners('connection');
+  const serve = takeListeners(server, 'connection');
   const inside = new SocketMark();
   let refused = 0;
   const refuse = (socket: Socket, kind: 'address-busy' | 'full'): void => {
@@ -138,6 +138,6 @@ export function limitConnections(
         });
       enter(socket);
     }
-    serve?.call(server, socket);
+    serve(socket);
   });
 }

@@ -2,6 +2,7 @@ import { isIPv4, isIPv6, type Server, type Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { InputTimeout } from '@limpet/transport';
 import ipaddr from 'ipaddr.js';
+import { takeListeners } from '../connection/take-listeners.ts';
 import { plainAddress, setClientAddress } from '../http/addresses.ts';
 import type { Semaphore } from '../limits/concurrency.ts';
 import { proxyFaultLogMs, proxyHeaderBytesMax, proxyHeaderMs } from '../limits/limits.ts';
@@ -108,8 +109,6 @@ function readAddress(input: Buffer, transport: number): string | null {
   return address.isIPv4MappedAddress() ? address.toIPv4Address().toString() : address.toRFC5952String();
 }
 
-type SocketHandler = (socket: Socket) => void;
-
 /**
  * Reads the PROXY header before the server sees a new connection, also before a TLS handshake. Trusted proxies must send one and other
  * peers cannot: it is never auto-detected. `waiting` limits the connections whose header is pending.
@@ -119,11 +118,7 @@ export function acceptProxyProtocol(
   { cluster, log }: Pick<BalancerContext, 'cluster' | 'log'>,
   waiting: Semaphore,
 ): void {
-  const listeners = server.listeners('connection') as SocketHandler[];
-  server.removeAllListeners('connection');
-  const admit: SocketHandler = (socket) => {
-    for (const listener of listeners) listener.call(server, socket);
-  };
+  const admit = takeListeners(server, 'connection');
   // A misconfigured proxy causes a fault for every connection.
   const logFault = (peer: string, why: string): void => {
     const untold = throttle(log, 'PROXY header', { most: 1, everyMs: proxyFaultLogMs });

@@ -144,9 +144,10 @@ export class WebSocketUpgrade {
       this.onOpen();
       keepTunnel(this.socket, upstream, () => handler.end());
       try {
+        assert(openTunnel !== undefined, "http-proxy opens the tunnel in a listener for 'upgrade'");
         // http-proxy writes the head as a string, which has one character for each byte.
         this.socket.setDefaultEncoding('latin1');
-        openTunnel?.call(sent, message, upstream, early);
+        openTunnel.call(sent, message, upstream, early);
       } catch (error) {
         endAfter(error, this.socket);
       }

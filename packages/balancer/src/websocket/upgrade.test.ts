@@ -1,7 +1,9 @@
+import { ClientRequest } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { type NodeId, nodeIdAt } from '@limpet/core';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { get, raw, TestCluster, until } from '../../testing/harness.ts';
+import { exceptions } from '../connection/exceptions.ts';
 
 const n1 = nodeIdAt(1);
 const n2 = nodeIdAt(2);
@@ -75,6 +77,18 @@ function open(port: number, text: string): { readonly socket: Socket; text(): st
 }
 
 describe('websocket', () => {
+  test('closes the connection and reports why, if http-proxy has no listener that opens the tunnel', async () => {
+    const [port] = await start(1);
+    const listeners = vi.spyOn(ClientRequest.prototype, 'listeners').mockReturnValue([]);
+    const published = vi.spyOn(exceptions, 'publish').mockReturnValue();
+    onTestFinished(() => {
+      listeners.mockRestore();
+      published.mockRestore();
+    });
+    await open(port, handshake()).closed;
+    expect(String(published.mock.calls)).toContain('http-proxy opens the tunnel');
+  });
+
   test('carries bytes both ways after the 101, early ones too, and rebuilds the headers', async () => {
     const [port, list] = await start(2);
     const id = cluster.sessionAt(n2);
