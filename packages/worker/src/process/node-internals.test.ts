@@ -1,17 +1,21 @@
-import Module from 'node:module';
-import { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { findMissingInternals } from './node-internals.ts';
+import { findMissingInternals, takeSamples } from './node-internals.ts';
 
 describe("the check of Node's private fields", () => {
   test('finds all of them in this Node', () => {
     expect(findMissingInternals()).toEqual([]);
   });
 
-  test('names a missing field and the promise that depends on it', () => {
-    const response = { _header: null, _hasBody: true };
-    expect(findMissingInternals({ socket: new Socket(), response, module: Module.prototype })).toEqual([
-      expect.stringContaining('lacks response._contentLength, so a client may wait for the rest of a response'),
-    ]);
+  test.each([
+    ['response', '_contentLength', 'a client may wait'],
+    ['response', 'chunkedEncoding', 'a client may wait'],
+    ['response', 'shouldKeepAlive', "the app's calls to its own port"],
+    ['request', 'upgrade', 'a WebSocket may not save'],
+    ['server', '_connections', "the app's server.close()"],
+    ['socket', '_server', "the app's server.close()"],
+  ] as const)('names a missing %s.%s and the promise that depends on it', (owner, field, risk) => {
+    const samples = takeSamples();
+    Reflect.deleteProperty(samples[owner], field);
+    expect(findMissingInternals(samples)).toEqual([expect.stringContaining(`lacks ${owner}.${field}, so ${risk}`)]);
   });
 });

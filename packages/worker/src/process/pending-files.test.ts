@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync, writeFile } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { untilFilesAreWritten } from './pending-files.ts';
 
 test('waits for a chain of writes that the app has begun', async () => {
@@ -11,4 +11,13 @@ test('waits for a chain of writes that the app has begun', async () => {
   save(300);
   await untilFilesAreWritten(60_000);
   expect(readdirSync(folder)).toHaveLength(300);
+});
+
+test('waits for all of its time in a Node that has other names for file operations', async () => {
+  const spy = vi.spyOn(process, 'getActiveResourcesInfo').mockReturnValue(['FileOperation']);
+  onTestFinished(() => spy.mockRestore());
+  const lastWrite = vi.fn();
+  setTimeout(lastWrite, 200);
+  await untilFilesAreWritten(300);
+  expect(lastWrite).toHaveBeenCalled();
 });

@@ -1,3 +1,4 @@
+import { fstat } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** An app may begin its next write from a timer, so one look without an operation proves nothing. */
@@ -27,6 +28,9 @@ const hasFileOperation = (): boolean =>
  * no listener for a stop signal.
  */
 export async function untilFilesAreWritten(waitMs: number): Promise<void> {
+  // Node does not promise the names of its operations. If this one does not show, the app's get all of the time.
+  fstat(1, () => {});
+  if (!hasFileOperation()) return sleep(Math.max(0, waitMs));
   const endsAt = performance.now() + waitMs;
   for (let quiet = 0; quiet < quietLooks && performance.now() < endsAt; quiet = hasFileOperation() ? 0 : quiet + 1)
     await sleep(lookEveryMs);
