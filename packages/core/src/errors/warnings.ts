@@ -11,6 +11,7 @@ export const warningTable = {
   LIMPET_STORE_KEY: "two stores of the app have the same key, and the second stays in one worker's memory",
   LIMPET_STORE_UNCERTAIN:
     'a session was not opened, because it may belong to another store that the app makes during requests',
+  LIMPET_STORE_UNMERGED: "with this version of @fastify/session, parallel requests may overwrite each other's changes",
 } as const;
 
 export type WarningCode = keyof typeof warningTable;

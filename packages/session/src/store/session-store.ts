@@ -311,6 +311,7 @@ export class SessionStore implements RequestStore {
   #baseFor(request: StoreRequest | null, id: SessionId, sid: string, session: unknown): Base {
     const known = baseOf(session);
     const req = known === undefined ? requestIn(session) : undefined;
+    if (known === undefined && req === undefined && isOfFastify(session)) warnOnce('LIMPET_STORE_UNMERGED', unmerged);
     // Where Limpet does not see the middleware make its object, that was made from the request's latest read.
     const base = known ?? (req !== undefined && req === request?.req ? request.lastRead : null);
     if (base?.store === this && base.id === id && !request?.hasDestroyed(id) && !request?.isUnsaved(id)) {
@@ -556,6 +557,13 @@ function warnUnsaved(error: unknown): void {
   const { code = 'LIMPET_NOT_COPYABLE', message = String(error) } = error as Partial<LimpetError>;
   warnOnce(code, `a change to a session is not saved: ${message}`);
 }
+
+const unmerged =
+  "Limpet cannot match the sessions of this @fastify/session with their requests, so parallel requests may overwrite each other's changes: use an earlier @fastify/session, or a later Limpet";
+
+/** By a documented getter of its class, which a copy of a session lacks. */
+const isOfFastify = (session: unknown): boolean =>
+  Object.hasOwn(Object.getPrototypeOf(session ?? {}) ?? {}, 'encryptedSessionId');
 
 /** The session objects of both middlewares refer to their request. Undefined for any other object. */
 function requestIn(session: unknown): unknown {
