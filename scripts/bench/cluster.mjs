@@ -66,7 +66,8 @@ export async function startCluster(env = {}, flags = [], folder = null, file = a
     through: ([node, , ...words]) => [node, bin, ...words],
   });
   const command = (...words) => run(process.execPath, [bin, ...words, '--run-dir', cluster.runDir]);
-  return { url: cluster.url, command, status: cluster.status, whole: () => cluster.settled(), stop: cluster.stop };
+  const { url, supervisor, status, stop } = cluster;
+  return { url, pid: supervisor.pid, command, status, whole: () => cluster.settled(), stop };
 }
 
 /** One exchange; resolves with the status, the first and all lines of Set-Cookie, and the body. */

@@ -1,7 +1,8 @@
-// The four ways to run app.mjs. Each is made for a port and a folder, and has `start`, `deploy` and `stop`. A `start` after a `stop` finds what
-// that has left in the folder. All programs run in the foreground, so that Ctrl-C ends them too.
+// The four ways to run app.mjs. Each is made for a port and a folder, and has `start`, `deploy`, `stop` and the `pids` of its programs.
+// A `start` finds what the last run has left in the folder. `deploy` takes the file of a version, and resolves with false after a rollback.
+// All programs run in the foreground, so that Ctrl-C ends them too.
 import { execFile, spawn } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,14 +14,55 @@ import { exchange, startCluster } from '../cluster.mjs';
 import { install } from '../peers/packages.mjs';
 
 const run = promisify(execFile);
-const app = fileURLToPath(new URL('app.mjs', import.meta.url));
+export const [app, throwingApp, failingApp] = ['app.mjs', 'throwing-app.mjs', 'failing-app.mjs'].map((name) =>
+  fileURLToPath(new URL(name, import.meta.url)),
+);
 const processes = 4;
+/** The users' clicks take their turns too, so a smoke test may need many requests to reach each process of a shared port. */
+const smokeRequestsMax = 100;
+
+/** pm2 neither answers nor closes a connection that it was handing to a process when that was killed. */
+const askPage = (port) => exchange(`http://127.0.0.1:${port}/`, { agent: false, signal: AbortSignal.timeout(2_000) });
 
 /** Waits until the app responds on that port, and returns the id of the process that has responded. */
 export function findServing(port) {
-  // pm2 neither answers nor closes a connection that it was handing to a process when that was killed.
-  const ask = () => exchange(`http://127.0.0.1:${port}/`, { agent: false, signal: AbortSignal.timeout(2_000) });
-  return waitUntil(async () => JSON.parse((await ask()).text).pid, { what: `the app on port ${port}` });
+  return waitUntil(async () => JSON.parse((await askPage(port)).text).pid, { what: `the app on port ${port}` });
+}
+
+/** Whether so many processes serve the page on that port. The first failure ends the test. */
+async function passesSmokeTest(port, instances) {
+  const serving = new Set();
+  for (let sent = 0; sent < smokeRequestsMax && serving.size < instances; sent += 1) {
+    const response = await askPage(port).catch(() => null);
+    if (response?.status !== 200) return false;
+    serving.add(JSON.parse(response.text).pid);
+  }
+  return serving.size === instances;
+}
+
+/** pm2 runs the version to which this link points. Returns the link. */
+function linkVersion(folder, file) {
+  const link = join(folder, 'current.mjs');
+  symlinkSync(file, `${link}.new`);
+  renameSync(`${link}.new`, link);
+  return link;
+}
+
+/**
+ * The deploy script of the sides with pm2, which has no rollback of its own: it ends an old process after `listen_timeout`, even if the new one
+ * is not ready. `replace` restarts one of the `targets`, and resolves with the result of its smoke test.
+ */
+async function deployInTurn(folder, file, targets, replace) {
+  linkVersion(folder, file);
+  const replaced = [];
+  for (const target of targets) {
+    replaced.unshift(target);
+    if (await replace(target, { isRollback: false })) continue;
+    linkVersion(folder, app);
+    for (const one of replaced) await replace(one, { isRollback: true });
+    return false;
+  }
+  return true;
 }
 
 function makeLimpet(port, folder) {
@@ -30,7 +72,12 @@ function makeLimpet(port, folder) {
       const flags = ['--nodes', String(processes), '--port', String(port)];
       cluster = await startCluster({ NODE_ENV: 'production' }, flags, folder, app);
     },
-    deploy: () => cluster.command('deploy', app, '--over', '10s'),
+    deploy: (file) =>
+      cluster.command('deploy', file).then(
+        () => true,
+        (error) => (error.code === 1 ? false : Promise.reject(error)),
+      ),
+    pids: () => [cluster.pid],
     stop: () => cluster?.stop(),
   };
 }
@@ -41,43 +88,56 @@ function makePm2(folder, apps) {
   // Without these, pm2 would ask its makers' server for the newest version.
   const offline = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true' };
   const options = { cwd: folder, env: { ...process.env, ...offline, PM2_HOME: folder, NODE_ENV: 'production' } };
-  const graceful = { script: app, wait_ready: true, listen_timeout: 10_000, kill_timeout: 3_000 };
+  const graceful = { script: linkVersion(folder, app), wait_ready: true, listen_timeout: 10_000, kill_timeout: 3_000 };
   writeFileSync(join(folder, 'apps.json'), JSON.stringify({ apps: apps.map((one) => ({ ...graceful, ...one })) }));
   let runtime = null;
   return {
     start() {
-      runtime = spawn(process.execPath, [join(bin, 'pm2-runtime'), 'apps.json'], { ...options, stdio: 'ignore' });
+      // Like pm2's daemon, it must go on while no process of the app runs.
+      const words = [join(bin, 'pm2-runtime'), '--no-auto-exit', 'apps.json'];
+      runtime = spawn(process.execPath, words, { ...options, stdio: 'ignore' });
     },
     command: (...words) => run(process.execPath, [join(bin, 'pm2'), ...words], options),
+    pids: () => [runtime.pid],
     stop: () => runtime && stopProcess(runtime, 'SIGINT'),
   };
 }
 
 /** pm2's cluster mode, in which its instances share one port and `pm2 reload` has no break. */
 function makePm2Cluster(port, folder, instances, env = {}) {
-  const pm2 = makePm2(folder, [{ name: 'app', exec_mode: 'cluster', instances, env: { PORT: port, ...env } }]);
+  // Each instance has a name, because `pm2 reload <id>` misses the ready message and waits for all of `listen_timeout`.
+  const names = Array.from({ length: instances }, (_, at) => `app-${at}`);
+  const apps = names.map((name) => ({ name, exec_mode: 'cluster', instances: 1, env: { PORT: port, ...env } }));
+  const pm2 = makePm2(folder, apps);
+  const replace = async (name, { isRollback }) => {
+    // A reload would let the broken process serve until its successor is ready.
+    await pm2.command(isRollback ? 'restart' : 'reload', name);
+    return passesSmokeTest(port, instances);
+  };
   return {
     async start() {
       pm2.start();
-      // pm2 starts its instances one after the other, and an event must find them all.
+      // pm2 starts two instances at a time, and an event must find them all.
       const serving = new Set();
       await waitUntil(async () => serving.add(await findServing(port)).size >= instances, { what: "pm2's instances" });
     },
-    deploy: () => pm2.command('reload', 'app'),
+    deploy: (file) => deployInTurn(folder, file, names, replace),
+    pids: pm2.pids,
     stop: pm2.stop,
   };
 }
 
-/** With its default persistence, which saves a snapshot at SIGTERM. */
+/** With the append-only file. The default snapshots alone would lose the latest changes in a kill. */
 function makeRedis(port, folder) {
   const ping = () => run('redis-cli', ['-h', '127.0.0.1', '-p', String(port), 'ping']);
   let server = null;
   return {
     async start() {
-      const flags = ['--bind', '127.0.0.1', '--port', String(port), '--dir', folder];
+      const flags = ['--bind', '127.0.0.1', '--port', String(port), '--dir', folder, '--appendonly', 'yes'];
       server = spawn('redis-server', flags, { stdio: 'ignore' });
       await waitUntil(async () => (await ping()).stdout.startsWith('PONG'), { what: 'Redis' });
     },
+    pids: () => [server.pid],
     stop: () => server && stopProcess(server, 'SIGTERM'),
   };
 }
@@ -91,6 +151,7 @@ async function makePm2WithRedis(port, folder) {
       for (const part of [redis, pm2]) await part.start();
     },
     deploy: pm2.deploy,
+    pids: () => [pm2, redis].flatMap((part) => part.pids()),
     async stop() {
       for (const part of [pm2, redis]) await part.stop();
     },
@@ -119,6 +180,7 @@ function makeNginx(port, folder, appPorts) {
       master.kill('SIGHUP');
       await waitUntil(() => !childrenOf(master.pid).includes(oldWorker), { what: "the end of nginx's old worker" });
     },
+    pids: () => [master.pid],
     stop: () => master && stopProcess(master, 'SIGQUIT'),
   };
 }
@@ -130,6 +192,12 @@ async function makePeer(port, folder) {
   const REDIS_URL = `redis://127.0.0.1:${redisPort}`;
   const apps = appPorts.map((PORT) => ({ name: `app-${PORT}`, env: { PORT, REDIS_URL } }));
   const [redis, pm2, nginx] = [makeRedis(redisPort, folder), makePm2(folder, apps), makeNginx(port, folder, appPorts)];
+  // A process gets no user's request until it has passed the test.
+  const replace = async (appPort) => {
+    await nginx.reload(appPort);
+    await pm2.command('restart', `app-${appPort}`);
+    return passesSmokeTest(appPort, 1);
+  };
   return {
     async start() {
       await redis.start();
@@ -139,14 +207,13 @@ async function makePeer(port, folder) {
       await nginx.start();
       await Promise.all(appPorts.map(findServing));
     },
-    async deploy() {
-      for (const appPort of appPorts) {
-        await nginx.reload(appPort);
-        await pm2.command('restart', `app-${appPort}`);
-        await findServing(appPort);
-      }
+    async deploy(file) {
+      const isDeployed = await deployInTurn(folder, file, appPorts, replace);
+      await Promise.all(appPorts.map(findServing));
       await nginx.reload(null);
+      return isDeployed;
     },
+    pids: () => [nginx, pm2, redis].flatMap((part) => part.pids()),
     async stop() {
       for (const part of [nginx, pm2, redis]) await part.stop();
     },

@@ -1,27 +1,33 @@
-// What users lose in a kill, a deploy and a restart, under Limpet and three usual setups. The sides take turns, and each round starts them afresh.
-// ROUNDS, SIDES and EVENTS change what is measured.
+// What users lose in overlapping requests, kills, deploys and a restart, under Limpet and three usual setups. The sides take turns, and each
+// round starts them afresh. ROUNDS, USERS, SIDES and EVENTS change what is measured. EVENTS takes `overlap` and the names in `events`.
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { missingProgram } from '../../../packages/limpet/dist/compare/server.js';
+import { childrenOf } from '../../../packages/limpet/dist/compare/usage.js';
 import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { temporaryFolder } from '../../../test/support/cluster.ts';
+import { isRunning, killAll } from '../../../test/support/processes.ts';
 import { waitUntil } from '../../../test/support/wait-until.ts';
 import { isSelected } from '../loops.mjs';
 import { UserPool, visitPage } from '../peers/user-pool.mjs';
 import { describeVersions } from '../peers/versions.mjs';
 import { table } from '../proxies/table.mjs';
-import { findServing, sides } from './sides.mjs';
+import { measureOverlap } from './overlap.mjs';
+import { app, failingApp, findServing, sides, throwingApp } from './sides.mjs';
 
-const [users, clicksPerSecond] = [200, 200];
+const users = Number(process.env.USERS ?? 200);
+const clicksPerSecond = users;
 const rounds = Number(process.env.ROUNDS ?? 3);
 /** The users sign in and click for this time before an event. After it, they click until each has got a response. */
 const leadMs = 3_000;
 
-function isRunning(pid) {
-  try {
-    return process.kill(pid, 0);
-  } catch {
-    return false;
-  }
+const withDescendants = (pid) => [pid, ...childrenOf(pid).flatMap(withDescendants)];
+
+/** `trace`: the file that this version leaves in the side's folder. */
+async function deployBroken(side, file, trace) {
+  if (await side.deploy(file)) throw new Error('a broken version was not rolled back');
+  if (!existsSync(join(side.folder, trace))) throw new Error('the deploy has not tried the broken version');
 }
 
 const events = {
@@ -31,16 +37,27 @@ const events = {
   },
   async deploy(side, port) {
     const old = await findServing(port);
-    await side.deploy();
+    if (!(await side.deploy(app))) throw new Error('the deploy of a sound version has failed');
     await waitUntil(() => !isRunning(old), { what: 'the end of an old process' });
   },
+  'broken-start': (side) => deployBroken(side, throwingApp, 'broken-start'),
+  'broken-pages': (side) => deployBroken(side, failingApp, 'broken-pages'),
   async restart(side) {
     await side.stop();
     await side.start();
   },
+  async 'kill-all'(side) {
+    const pids = side.pids().flatMap(withDescendants);
+    // All are stopped first, so that none can save anything when it sees another one end.
+    for (const pid of pids) process.kill(pid, 'SIGSTOP');
+    killAll(pids);
+    await waitUntil(() => !pids.some(isRunning), { what: 'the end of all processes' });
+    await side.start();
+  },
 };
 
-const eventNames = Object.keys(events).filter((name) => process.env.EVENTS?.split(',').includes(name) ?? true);
+const isWanted = (event) => process.env.EVENTS?.split(',').includes(event) ?? true;
+const eventNames = Object.keys(events).filter(isWanted);
 
 /** Each event has new users. Each click has a new connection, so that no side fails a click by closing an idle one, which a browser would retry. */
 async function measureEvent(side, port, act) {
@@ -58,15 +75,16 @@ async function measureEvent(side, port, act) {
   } finally {
     await pool.end();
   }
-  return { ...count, signedOut: count.signedOut.size };
+  return { ...count, signedOut: count.signedOut.size, longestMs: Math.round(count.longestMs) };
 }
 
 async function measureSide(name) {
-  const port = await reservePort();
-  const side = await sides[name](port, temporaryFolder());
+  const [port, folder] = [await reservePort(), temporaryFolder()];
+  const side = { ...(await sides[name](port, folder)), folder };
   const results = [];
   try {
     await side.start();
+    if (isWanted('overlap')) results.push({ name, event: 'overlap', losers: await measureOverlap(port, users) });
     for (const event of eventNames) results.push({ name, event, ...(await measureEvent(side, port, events[event])) });
   } finally {
     await side.stop();
@@ -85,14 +103,25 @@ export async function benchSurvival() {
       results.push(...(await measureSide(name)));
     }
   }
+  console.log(`\nNode ${process.version}, ${describeVersions()}`);
+  console.log(`${users} users, ${clicksPerSecond} clicks a second: the figure of each round`);
+  if (isWanted('overlap')) print(results, ['overlap'], names, { losers: 'users who lose a change' });
+  print(results, eventNames, names, {
+    signedOut: 'users signed out',
+    lostWrites: 'session changes lost',
+    failed: 'failed requests',
+    clicks: 'all requests',
+    // A waiting user does not click, so the failures alone would favour a side that lets requests wait.
+    longestMs: 'longest time without a page, ms',
+  });
+}
+
+/** `columns`: the heading of each figure. */
+function print(results, shownEvents, names, columns) {
   const rowOf = (event, name) => {
     const own = results.filter((result) => result.event === event && result.name === name);
-    const figures = ['signedOut', 'lostWrites', 'failed', 'clicks'];
-    return [event, name, ...figures.map((figure) => own.map((result) => result[figure]).join(' '))];
+    return [event, name, ...Object.keys(columns).map((figure) => own.map((result) => result[figure]).join(' '))];
   };
-  const head = ['', '', 'users signed out', 'session changes lost', 'failed requests', 'all requests'];
-  const rows = eventNames.flatMap((event) => names.map((name) => rowOf(event, name)));
-  console.log(`\nNode ${process.version}, ${describeVersions()}`);
-  console.log(`${users} users, ${clicksPerSecond} clicks a second: the figure of each round\n`);
-  console.log(table([head, ...rows]));
+  const rows = shownEvents.flatMap((event) => names.map((name) => rowOf(event, name)));
+  if (rows.length > 0) console.log(`\n${table([['', '', ...Object.values(columns)], ...rows])}`);
 }

@@ -1,0 +1,3 @@
+// A broken version of app.mjs, which throws at its start.
+process.env.BROKEN = 'start';
+await import('./app.mjs');
