@@ -1,20 +1,20 @@
 // What an ordinary site costs: it has collected many sessions, and gets a few clicks a second. Limpet and the peer run the same unchanged
-// Express app, all sizes at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,500000), NODES (4),
-// RATE (5), SETTLE_SECONDS (60), QUIET_SECONDS (60) and ROUNDS (3) change the setup. Linux only.
+// Express app, all sizes at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,200000), NODES (4),
+// RATE (5), SETTLE_SECONDS (60), QUIET_SECONDS (40) and ROUNDS (3) change the setup. BULK=1 imports most sessions. Linux only.
 import { Agent } from 'node:http';
 import { bytesOfLogs } from '../../../packages/session-log/dist/index.js';
 import { exchange, pssMb, usageOf } from '../cluster.mjs';
 import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
 
-const counts = (process.env.SESSIONS_COUNT ?? '200,50000,500000').split(',').map(Number);
+const counts = (process.env.SESSIONS_COUNT ?? '200,50000,200000').split(',').map(Number);
 const nodes = Number(process.env.NODES ?? 4);
 const rate = Number(process.env.RATE ?? 5);
 const settleMs = 1_000 * Number(process.env.SETTLE_SECONDS ?? 60);
-const quietMs = 1_000 * Number(process.env.QUIET_SECONDS ?? 60);
+const quietMs = 1_000 * Number(process.env.QUIET_SECONDS ?? 40);
 const rounds = Number(process.env.ROUNDS ?? 3);
-/** So many users sign in and click, one after the other. The app stores the other sessions by itself, which takes a fraction of the time. */
-const usersMax = 5_000;
+/** Each session comes from a sign-in. With BULK only so many do, and the app imports the others by `store.set`, with ids of its own. */
+const usersMax = process.env.BULK ? 5_000 : Number.POSITIVE_INFINITY;
 const storedPerRequest = 250;
 const peakSampleMs = 1_000;
 
@@ -98,7 +98,8 @@ async function measure(setup) {
 
 function print(sessions, results) {
   const line = (name, cells) => console.log(`  ${name.padEnd(34)}${cells.map((text) => text.padStart(22)).join('')}`);
-  console.log(`\nNode ${process.version}, ${nodes} nodes, ${sessions} sessions, ${rate} clicks a second`);
+  const origin = sessions > usersMax ? `of which ${sessions - usersMax} are imported` : 'from sign-ins';
+  console.log(`\nNode ${process.version}, ${nodes} nodes, ${sessions} sessions ${origin}, ${rate} clicks a second`);
   line('', ['workers', 'balancer or nginx', 'supervisor or Redis', 'all', 'of the peer', 'all, in each round']);
   for (const [title, field, digits] of [
     ['% of a core', 'percent', 2],
