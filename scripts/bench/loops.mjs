@@ -29,13 +29,14 @@ function copyWithout(names, file) {
   return build;
 }
 
-/** The other builds of Limpet that BEFORE and WITHOUT ask for, by the names of their sides. `file` is the app. */
+/** The other builds of Limpet that BEFORE and WITHOUT ask for, by the names of their sides. BEFORE may list several clones. `file` is the app. */
 export function copyOtherBuilds(file) {
   const { BEFORE, WITHOUT } = process.env;
   const without = (WITHOUT?.split(',') ?? []).map((names) => [`without ${names}`, copyWithout(names, file)]);
-  return [...(BEFORE ? [['Limpet before', copyBuild(BEFORE, file)]] : []), ...without];
+  const before = (BEFORE ? BEFORE.split(',') : []).map((clone) => [`Limpet in ${clone}`, copyBuild(clone, file)]);
+  return [...before, ...without];
 }
 
-/** Whether SIDES selects this side. A side that WITHOUT has added is always measured. */
+/** Whether SIDES selects this side. A side that BEFORE or WITHOUT has added is always measured. */
 export const isSelected = (name) =>
-  name.startsWith('without ') || (process.env.SIDES?.split(',').includes(name) ?? true);
+  /^(Limpet in|without) /.test(name) || (process.env.SIDES?.split(',').includes(name) ?? true);

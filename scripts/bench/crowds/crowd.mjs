@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { percentile, printTable } from '../cluster.mjs';
 import { Connection, clickFor, signIn } from './client.mjs';
-import { measureSides, selectCases } from './sides.mjs';
+import { measureSides, nginxWith, selectCases } from './sides.mjs';
 
 const cases = {
   usual: { about: '500 users, pages of 1 ms', users: 500, query: 'cpu=1' },
@@ -14,6 +14,13 @@ const cases = {
   careful: { about: '500 users, pages of 1 ms, in the careful lane', users: 500, query: 'cpu=1', lane: 'careful' },
   tls: { about: '500 users, pages of 1 ms, with TLS', users: 500, query: 'cpu=1', tls: true },
 };
+
+/**
+ * Node accepts one connection in each turn of its event loop, and serves all open ones in that turn. So with `keepalive`, a click that needs a new
+ * connection to a busy worker waits until the crowd has left. Without it, all clicks wait in one line. A queue like HAProxy's needs NGINX Plus.
+ */
+const nginx = { keepAlive: false, perServer: 'max_fails=0' };
+const keepAliveSide = { 'nginx with keepalive': nginxWith({ ...nginx, keepAlive: true }) };
 
 const upgrade =
   'connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n';
@@ -70,6 +77,6 @@ export async function benchCrowd() {
   for (const [, load] of selectCases(cases))
     printTable(`a crowd, Node ${process.version}, 2 workers: ${load.about}`, [
       ['', head],
-      ...(await measureSides((url) => measure(url, load), load)),
+      ...(await measureSides((url) => measure(url, load), { ...load, nginx }, keepAliveSide)),
     ]);
 }

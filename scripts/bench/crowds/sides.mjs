@@ -1,8 +1,8 @@
-// Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<a built clone> adds that version of Limpet, SIDES selects by name,
-// and with ROUNDS the sides take so many turns.
+// Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<built clones, with commas> adds those versions of Limpet,
+// SIDES selects by name, and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
 import { copyOtherBuilds, isSelected } from '../loops.mjs';
-import { startLeastConnNginx, startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
+import { startNginx, startQueueingHaproxy, tlsFlags } from '../proxies/contenders.mjs';
 import { forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
@@ -15,25 +15,32 @@ async function startProxy(name, tls, starting) {
 
 const flagsOf = ({ tls, lane }) => [...(tls ? tlsFlags : []), ...(lane ? ['--lane', lane] : [])];
 
+/** A side of nginx with these settings. */
+export const nginxWith =
+  (settings) =>
+  ({ tls }) =>
+    startProxy('nginx', tls, startNginx(tls, { file }, settings));
+
 const listSides = () => ({
   Limpet: (site) => startLimpet({}, { file, flags: flagsOf(site) }),
   ...Object.fromEntries(
     copyOtherBuilds(file).map(([name, build]) => [name, (site) => startLimpet({}, { build, flags: flagsOf(site) })]),
   ),
-  nginx: ({ tls }) => startProxy('nginx', tls, startNginx(tls, { file })),
+  nginx: (site) => nginxWith(site.nginx)(site),
   // It has no proxy that could end TLS.
   'node:cluster': ({ tls }) => (tls ? null : forkNodeCluster({}, file)),
-  HAProxy: ({ tls }) => startProxy('haproxy', tls, startQueueingHaproxy(tls, { file })),
+  HAProxy: ({ tls, queue }) =>
+    startProxy('haproxy', tls, startQueueingHaproxy(tls, { file }, { atOnce: 16, timeoutMs: 60_000, ...queue })),
 });
 
 /** The only side that is not sticky, apart from `node:cluster`. */
 export const leastConnSide = {
-  'nginx with least_conn': () => startProxy('nginx', false, startLeastConnNginx({ file })),
+  'nginx with least_conn': nginxWith({ balance: 'least_conn' }),
 };
 
 /**
  * Calls `measure` with the URL of each side, freshly started. Returns a row of the name and the result for each. `site` may ask for `tls`,
- * and for a `lane` of Limpet. `further`: more sides.
+ * a `lane` of Limpet, settings of `nginx`, and another `queue` of HAProxy. `further`: more sides.
  */
 export async function measureSides(measure, site = {}, further = {}) {
   const rows = [];

@@ -61,15 +61,17 @@ const agentFor = (tls) => (tls ? new Agent({ rejectUnauthorized: false }) : unde
 /** As a configuration file names a backend. `unix`: what stands before the path of a socket there. */
 const placeOf = ({ address }, unix) => (address.startsWith('http:') ? new URL(address).host : `${unix}${address}`);
 
-const nginxConfiguration = (port, backends, tls, balance = 'hash $cookie_jsessionid consistent') => {
-  const servers = backends.map((one) => `server ${placeOf(one, 'unix:')};`).join(' ');
-  const kept = `keepalive ${keptOpen}; keepalive_requests 1000000000;`;
+/** `perServer`: the parameters of each `server`. */
+const nginxConfiguration = (port, backends, tls, settings = {}) => {
+  const { balance = 'hash $cookie_jsessionid consistent', keepAlive = true, perServer = '' } = settings;
+  const servers = backends.map((one) => `server ${placeOf(one, 'unix:')} ${perServer};`).join(' ');
+  const kept = keepAlive ? `keepalive ${keptOpen}; keepalive_requests 1000000000;` : '';
   const upstreams = `upstream nodes { ${balance}; ${servers} ${kept} }`;
   return nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
 };
 
-/** `perServer`: requests that a node gets at a time. The others wait, and are dropped when their client leaves. */
-const haproxyFile = (port, [a, b], tls, perServer = null) => `
+/** With a `queue`, a node gets `atOnce` requests at a time. The others wait for up to `timeoutMs`, and are dropped when their client leaves. */
+const haproxyFile = (port, [a, b], tls, queue = null) => `
 global
   nbthread 1
   maxconn 8192
@@ -86,7 +88,7 @@ frontend clients
 backend nodes
   balance hash req.cook(JSESSIONID)
   hash-type consistent
-${perServer === null ? '' : `  option abortonclose\n  default-server maxconn ${perServer}\n  timeout queue 60s`}
+${queue === null ? '' : `  option abortonclose\n  default-server maxconn ${queue.atOnce}\n  timeout queue ${queue.timeoutMs}ms`}
   server a ${placeOf(a, 'unix@')} pool-max-conn ${keptOpen}
   server b ${placeOf(b, 'unix@')} pool-max-conn ${keptOpen}
 `;
@@ -94,7 +96,7 @@ ${perServer === null ? '' : `  option abortonclose\n  default-server maxconn ${p
 /** nginx or HAProxy, in front of `app` or of the comparison's own; null when it is not installed. */
 const startServer =
   (command, flags, fileFor) =>
-  async ({ tls, external = false, app }) => {
+  async ({ tls, external = false, app, settings }) => {
     let version;
     try {
       version = execFileSync(command, ['-v'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
@@ -104,7 +106,7 @@ const startServer =
     const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
     const backends = await startBackends(folder, external, app);
     const port = await freePort();
-    writeFileSync(join(folder, 'configuration'), fileFor(port, backends, tls));
+    writeFileSync(join(folder, 'configuration'), fileFor(port, backends, tls, settings));
     writeFileSync(join(folder, 'both.pem'), `${readFileSync(cert)}\n${readFileSync(key)}`, { mode: 0o600 });
     const child = spawn(command, flags, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
     await listening(port);
@@ -159,21 +161,17 @@ const startLimpet =
   };
 
 const nginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
-export const startNginx = (tls, app) => nginx({ tls, app });
-const leastConnFile = (port, backends) => nginxConfiguration(port, backends, false, 'least_conn');
-export const startLeastConnNginx = (app) =>
-  startServer('nginx', nginxArguments('configuration'), leastConnFile)({ tls: false, app });
+export const startNginx = (tls, app, settings) => nginx({ tls, app, settings });
 
-const haproxyFlags = ['-db', '-f', 'configuration'];
-export const startQueueingHaproxy = (tls, app) =>
-  startServer('haproxy', haproxyFlags, (port, backends) => haproxyFile(port, backends, tls, 16))({ tls, app });
+const haproxy = startServer('haproxy', ['-db', '-f', 'configuration'], haproxyFile);
+export const startQueueingHaproxy = (tls, app, queue) => haproxy({ tls, app, settings: queue });
 
 /** Each gives, with `tls` or without, and with `external` upstreams on TCP ports or not: the port, the processes whose time counts, the others, and how to stop it all. */
 export const contenders = {
   'Limpet, fast lane': startLimpet('fast'),
   'Limpet, careful lane': startLimpet('careful'),
   nginx,
-  HAProxy: startServer('haproxy', haproxyFlags, haproxyFile),
+  HAProxy: haproxy,
   '@fastify/http-proxy': startLibrary('@fastify/http-proxy', true),
   'http-proxy-3': startLibrary('http-proxy', false),
   'http-proxy': startLibrary('http-proxy-1', false),
