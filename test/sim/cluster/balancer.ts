@@ -5,7 +5,6 @@ import {
   ClientRefusals,
   ClusterState,
   CrashQuarantine,
-  forwardInternalRequest,
   type NodeContext,
   RetryBudget,
   SessionRequests,
@@ -16,6 +15,7 @@ import type { Process } from '../machine/process.ts';
 import { Thread } from '../machine/scheduler.ts';
 import { SimConnection } from './connection.ts';
 import { hello } from './hello.ts';
+import { forwardSimulatedRequest } from './simulated-request.ts';
 import { type SimUpstream, SimUpstreams } from './upstreams.ts';
 import { type AppRequest, type AppResponseBody, type ClientOutcome, decodeBody, type SimResponse } from './wire.ts';
 import type { World } from './world.ts';
@@ -85,7 +85,7 @@ export class SimBalancer {
     const request = world.requestId();
     const bodies: AppResponseBody[] = [];
     const own = { id: request, session, method: ask.method, path: pathOf(ask), declared: ask.declared };
-    const forwarded = forwardInternalRequest(this.#relay, own, (to, note, listener) => {
+    const forwarded = forwardSimulatedRequest(this.#relay, own, (to, note, listener) => {
       this.#attempt(to as SimUpstream, note, request, session, ask, bodies).then(
         (result) => listener.attemptEnded(result),
         (error: unknown) => world.crashed(error),

@@ -226,7 +226,7 @@ export class Supervisor {
     if (life === undefined || end === null) return;
     this.#lives.delete(address);
     const death: Death = { node, incarnation, ...end };
-    if (this.takeover !== null && !this.takeover.begun) {
+    if (this.takeover !== null) {
       this.#early.push(death);
       this.#stepTakeover({ kind: 'died', name: node, incarnation });
       return;
@@ -240,7 +240,7 @@ export class Supervisor {
 
   #stepTakeover(event: Parameters<TakeoverMachine['step']>[0]): void {
     const { takeover } = this;
-    if (takeover === null || takeover.begun) return;
+    if (takeover === null) return;
     for (const effect of takeover.step(event, this.world.scheduler.nowMs)) this.#performTakeover(effect);
   }
 
@@ -256,6 +256,7 @@ export class Supervisor {
         this.world.killByDecision(`${effect.name}.${effect.incarnation}`, 'silent at a takeover');
         return;
       case 'begin': {
+        this.takeover = null;
         const { term, inherited, dead } = effect;
         const { settings, wanted } = this.world;
         const ahead = [...this.#peers].find(

@@ -25,7 +25,7 @@ export interface Downstream {
   /** Body bytes written so far. */
   readonly bytes: number;
   readonly isGone: boolean;
-  /** The client's connection, for NTLM and Negotiate authentication. Internal requests have none. */
+  /** The client's connection, for NTLM and Negotiate authentication. */
   readonly connection?: EventEmitter;
   listener: DownstreamListener | null;
   interim(status: number, lines: readonly string[]): void;

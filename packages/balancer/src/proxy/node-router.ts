@@ -34,10 +34,9 @@ export class NodeRouter implements Router {
   chosen = '';
   readonly #context: NodeContext;
   readonly #request: ProxyRequest;
-  /** Session affinity for a user without a session of Limpet; null: the request is the balancer's own. */
-  readonly #affinityRequest: NodeAffinityRequest | null;
-  /** Null for the balancer's own request, too. */
-  readonly #versions: VersionRoute | null;
+  /** Session affinity for a user without a session of Limpet. */
+  readonly #affinityRequest: NodeAffinityRequest;
+  readonly #versions: VersionRoute;
   /** The node of the present attempt, and the view by which it was chosen. */
   #upstream: NodeConnections | null = null;
   #view: View | null = null;
@@ -49,12 +48,12 @@ export class NodeRouter implements Router {
   #crashBlame: CrashBlame | null = null;
   #retry: NodeRetry | null = null;
 
-  constructor(context: NodeContext, request: ProxyRequest, affinityRequest: NodeAffinityRequest | null) {
+  constructor(context: NodeContext, request: ProxyRequest, affinityRequest: NodeAffinityRequest) {
     this.#context = context;
     this.#request = request;
     this.#affinityRequest = affinityRequest;
     this.#viewAtArrival = context.cluster.view;
-    this.#versions = affinityRequest && new VersionRoute(context, request);
+    this.#versions = new VersionRoute(context, request);
   }
 
   /** Under plain Node, a read whose client has left runs in the process that it has reached, and ends with that process. */
@@ -82,7 +81,7 @@ export class NodeRouter implements Router {
   }
 
   choose(): ForwardStep {
-    return this.#versions?.prepare(this.#view === null)?.then(() => this.#chooseNode()) ?? this.#chooseNode();
+    return this.#versions.prepare(this.#view === null)?.then(() => this.#chooseNode()) ?? this.#chooseNode();
   }
 
   #chooseNode(): ForwardStep {
@@ -96,11 +95,9 @@ export class NodeRouter implements Router {
     });
   }
 
-  /** A user's request that has been sent before, or held until another view. */
+  /** The request has been sent before, or held until another view. */
   get #isDelayed(): boolean {
-    return (
-      this.#affinityRequest !== null && (this.#view !== null || this.#context.cluster.view !== this.#viewAtArrival)
-    );
+    return this.#view !== null || this.#context.cluster.view !== this.#viewAtArrival;
   }
 
   #chooseNow(): FinalResult | null {
@@ -111,7 +108,7 @@ export class NodeRouter implements Router {
     const { member, view } = this.#findFormerPrimary(primary) ?? { member: primary, view: table.view };
     const upstream = this.#context.upstreams.get(member);
     const isDelayed = this.#isDelayed;
-    const isAdmitted = isDelayed || this.#affinityRequest === null || upstream.admits(receivedMs);
+    const isAdmitted = isDelayed || upstream.admits(receivedMs);
     if (upstream.isFull || !isAdmitted) return this.#request.giveUp('LIMPET_OVERLOADED');
     this.#context.onAttempt?.();
     upstream.inFlight += 1;
@@ -135,10 +132,10 @@ export class NodeRouter implements Router {
   }
 
   #pickWithoutSession(table: RoutingTable): Member | null {
-    const lookupVersionSlot = this.#versions?.lookupVersionSlot ?? null;
+    const { lookupVersionSlot } = this.#versions;
     if (lookupVersionSlot === null) {
       const signedIn = this.#findSignedIn(table.view);
-      const known = this.#affinityRequest?.choose(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
+      const known = this.#affinityRequest.choose(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
       if (known !== null) return known;
     }
     const draws: [number, number] = [Math.random(), Math.random()];
@@ -182,7 +179,6 @@ export class NodeRouter implements Router {
     if (head.verdict === undefined) this.#place?.pass();
     if (!head.isFinal) return;
     this.#crashBlame?.onResponseBegun();
-    if (this.#affinityRequest === null || this.#versions === null) return;
     const { member, responses } = this.#upstream;
     if (head.verdict === undefined) {
       this.#requestHold?.pass?.(head.status);
@@ -196,11 +192,11 @@ export class NodeRouter implements Router {
   }
 
   isMiss(head: ResponseHead): boolean {
-    return this.#upstream !== null && this.#versions?.isMiss(head, this.#upstream.member) === true;
+    return this.#upstream !== null && this.#versions.isMiss(head, this.#upstream.member);
   }
 
   readBody(chunk: BodyChunk): void {
-    this.#affinityRequest?.readBody(chunk);
+    this.#affinityRequest.readBody(chunk);
   }
 
   served(): void {
@@ -219,7 +215,7 @@ export class NodeRouter implements Router {
     this.#endAttempt();
     if (hasNotRun(result)) this.#place?.moveTo(null);
     else this.#place?.withdraw();
-    const isPinned = (): boolean => this.#request.session !== null || this.#affinityRequest?.isPinned === true;
+    const isPinned = (): boolean => this.#request.session !== null || this.#affinityRequest.isPinned;
     this.#retry ??= new NodeRetry(this.#context, this.#request, this.#hold, this.#blame, isPinned);
     return this.#retry.decide(result, upstream, view);
   }

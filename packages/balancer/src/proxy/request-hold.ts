@@ -34,7 +34,7 @@ export class RequestHold {
   /** Resolves when the request can be sent or is unwanted, and with false if no node has come in time. */
   async untilSendable(): Promise<boolean> {
     const [cluster, request] = [this.#cluster, this.#request];
-    // The balancer's own requests have no order to keep.
+    // A request without a connection has no order to keep.
     let isInTurn = request.down.connection === undefined;
     while (!request.isUnwanted) {
       if (!cluster.hasReadyNodes) {

@@ -56,7 +56,6 @@ describe('a takeover', () => {
     const takeover = begin();
     for (const left of all.slice(0, 3)) expect(takeover.step(greet(left), 10)).toEqual([]);
     expect(said(takeover.step(greet(balancer(1)), 20))).toEqual(['begin 4 after 3.5 without nobody']);
-    expect(takeover.begun).toBe(true);
     expect(takeover.step(died(worker(1)), 30)).toEqual([]);
   });
 

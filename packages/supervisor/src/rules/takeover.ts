@@ -57,6 +57,7 @@ export class TakeoverMachine {
   readonly #killed = new Set<string>();
   #newest: View | null;
   #judgedAt: number | null = null;
+  /** The takeover is complete, and further events are ignored. */
   #begun = false;
 
   constructor({ term, newest, processes }: TakeoverOptions, nowMs: number) {
@@ -64,16 +65,6 @@ export class TakeoverMachine {
     this.#newest = newest;
     this.#startedAt = nowMs;
     for (const left of processes) this.#alive.set(nameOf(left), left);
-  }
-
-  /** The highest view known so far. */
-  get newest(): View | null {
-    return this.#newest;
-  }
-
-  /** The takeover is complete, and further events are ignored. */
-  get begun(): boolean {
-    return this.#begun;
   }
 
   step(event: TakeoverEvent, nowMs: number): readonly TakeoverEffect[] {

@@ -344,10 +344,10 @@ describe('views', () => {
 
   test('has a view on disk when persist returns, and continues from its term', () => {
     const path = join(folder, 'views.json');
-    expect(new ViewHistory(path).term).toBe(0);
+    expect(new ViewHistory(path).reserveTerm(0, 0)).toBe(1);
     new ViewHistory(path).persist(view(3, 4), []);
     const next = new ViewHistory(path);
-    expect([next.term, next.newest, next.damage]).toEqual([4, view(3, 4), null]);
+    expect([next.newest, next.damage]).toEqual([view(3, 4), null]);
     expect(next.reserveTerm(0, 0)).toBe(5);
     expect(new ViewHistory(path).reserveTerm(7, 0)).toBe(8);
     expect(new ViewHistory(path).newest).toEqual(view(3, 4));

@@ -43,11 +43,6 @@ export class ViewHistory {
     return this.#history.at(-1)?.view ?? null;
   }
 
-  /** The highest term taken so far, by this supervisor or one before. */
-  get term(): number {
-    return this.#term;
-  }
-
   /**
    * Takes a term above every other one, on disk, so that no two supervisors ever give out the same view number. A damaged
    * file is set aside. Throws when it cannot be written: then nothing has been changed.

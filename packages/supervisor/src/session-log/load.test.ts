@@ -45,7 +45,7 @@ function load(changes: Partial<Config> = {}, name = 'run') {
 
 function publishView(name = 'run', more = {}): void {
   const views = new ViewHistory(at(name, 'views.json'));
-  views.persist({ term: views.term + 1, number: 1, ...more } as View, [], true);
+  views.persist({ term: (views.newest?.term ?? 0) + 1, number: 1, ...more } as View, [], true);
 }
 
 /** A start up to its first view. */

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { mentionsPort, SiteChoice } from './site-choice.ts';
+import { readsPort, SiteChoice } from './site-choice.ts';
 
 function choose(readsPort = false) {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-'));
@@ -19,7 +19,7 @@ test.each([
   ['const PORT = 3000; app.listen(PORT)', false],
   ['process.env.DB_PORT + process.env.PORT_NAME', false],
 ])('finds out whether %s reads PORT', (source, expected) => {
-  expect(mentionsPort(source)).toBe(expected);
+  expect(readsPort.test(source)).toBe(expected);
 });
 
 test('makes a fixed port wait only if the app has code that reads PORT', () => {

@@ -5,7 +5,7 @@ import { appMentions } from '../process/app-modules.ts';
 const { readFileSync, renameSync, writeFileSync } = fs;
 
 /** `process.env.PORT`, `env['PORT']`, `const { PORT } = process.env` and `config.get('PORT')`, but not a constant with that name. */
-const readsPort = /env\??\.PORT\b|[([]\s*['"`]PORT['"`]|\bPORT\b[^;}]{0,200}\}\s*=\s*(?:process\.)?env\b/;
+export const readsPort = /env\??\.PORT\b|[([]\s*['"`]PORT['"`]|\bPORT\b[^;}]{0,200}\}\s*=\s*(?:process\.)?env\b/;
 const otherPortsMax = 64;
 
 /** What workers of this run directory have seen. */
@@ -97,7 +97,5 @@ export class SiteChoice {
     }
   }
 }
-
-export const mentionsPort = (source: string): boolean => readsPort.test(source);
 
 export const appReadsPort = (): boolean => appMentions(readsPort);

@@ -1,16 +1,20 @@
+import {
+  ClientRefusals,
+  ClusterState,
+  ConnectionBudget,
+  CrashQuarantine,
+  NodeConnections,
+  type NodeContext,
+  RetryBudget,
+  SessionRequests,
+} from '@limpet/balancer';
 import type { Welcome } from '@limpet/config';
 import { defaultConfig, shareConfig } from '@limpet/config';
 import { CrashSuspects, nodeIdAt, parseRequestId, type View } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { until } from '../../testing/harness.ts';
-import { ClientRefusals } from '../log/log.ts';
-import type { SendToNode } from '../proxy/internal-request.ts';
-import { forwardInternalRequest, NullDownstream } from '../proxy/internal-request.ts';
-import type { NodeContext } from '../proxy/node-router.ts';
-import { ClusterState } from '../state/cluster-state.ts';
-import { NodeConnections } from '../upstream/upstream-connections.ts';
-import { ConnectionBudget, CrashQuarantine, RetryBudget, SessionRequests } from './concurrency.ts';
-import { queueMax, waitersMax } from './limits.ts';
+import { queueMax, waitersMax } from '../../packages/balancer/src/limits/limits.ts';
+import { until } from '../../packages/balancer/testing/harness.ts';
+import { forwardSimulatedRequest, NullDownstream, type SendToNode } from './cluster/simulated-request.ts';
 
 /**
  * Tests every queue at its limit and one above. The crash quarantine and retry budget are in concurrency-queue.test.ts, pipelined requests
@@ -88,7 +92,7 @@ async function forward(
   };
   const id = parseRequestId('a'.repeat(32));
   if (id === null) throw new Error('no request id');
-  const end = await forwardInternalRequest(
+  const end = await forwardSimulatedRequest(
     shared,
     { id, session: null, method, path: '/', declared: false },
     send,

@@ -1,17 +1,24 @@
-import type { RequestId, SessionId } from '@limpet/core';
-import { ByteRange } from '../connection/bytes.ts';
-import type { Downstream, DownstreamListener } from '../http/downstream.ts';
-import { HeaderLines } from '../http/header-lines.ts';
-import { emptyBody } from '../http/request-body.ts';
-import type { RequestHead } from '../http/request-head.ts';
-import type { NodeConnections } from '../upstream/upstream-connections.ts';
-import type { AttemptInfo } from './internal-lines.ts';
-import { type NodeContext, NodeRouter } from './node-router.ts';
-import { ProxyRequest } from './request.ts';
-import type { FinalResult } from './results.ts';
+import {
+  AffinityMissLog,
+  type AttemptInfo,
+  ByteRange,
+  type Downstream,
+  type DownstreamListener,
+  emptyBody,
+  type FinalResult,
+  HeaderLines,
+  NodeAffinity,
+  NodeAffinityRequest,
+  type NodeConnections,
+  type NodeContext,
+  NodeRouter,
+  ProxyRequest,
+  type RequestHead,
+} from '@limpet/balancer';
+import { PinTable, type RequestId, type SessionId } from '@limpet/core';
 
-/** A request without a client connection, for the simulator. */
-export interface InternalRequest {
+/** A request without a client connection. */
+export interface SimulatedRequest {
   readonly id: RequestId;
   readonly session: SessionId | null;
   readonly method: string;
@@ -23,10 +30,10 @@ export interface InternalRequest {
 export type SendToNode = (to: NodeConnections, info: AttemptInfo, request: ProxyRequest) => void;
 
 /** Runs the retry loop for such a request. Rejects if the loop throws. */
-export function forwardInternalRequest(
+export function forwardSimulatedRequest(
   context: NodeContext,
-  own: InternalRequest,
-  send: SendToNode | null = null,
+  own: SimulatedRequest,
+  send: SendToNode,
   down = new NullDownstream(),
 ): Promise<FinalResult> {
   return new Promise((resolve, reject) => {
@@ -36,9 +43,7 @@ export function forwardInternalRequest(
     request.idBytes = ByteRange.of(own.id);
     request.session = own.session;
     request.declared = own.declared;
-    request.forward(
-      send === null ? new NodeRouter(context, request, null) : new SimulatedRouter(context, request, send),
-    );
+    request.forward(new SimulatedRouter(context, request, send));
   });
 }
 
@@ -46,8 +51,15 @@ class SimulatedRouter extends NodeRouter {
   readonly #send: (to: NodeConnections, info: AttemptInfo) => void;
 
   constructor(context: NodeContext, request: ProxyRequest, send: SendToNode) {
-    super(context, request, null);
-    this.#send = (to, info) => send(to, info, request);
+    // Without settings it pins nobody, so only the session and the load choose the node.
+    const affinity = new NodeAffinity(new PinTable(), new AffinityMissLog(context.log), () => {});
+    super(context, request, new NodeAffinityRequest(affinity, context, request));
+    this.#send = (to, info) => {
+      // A simulated worker does not announce the start of a request, so the session's next request must not wait for that.
+      const place = request.sessionPermit?.place;
+      if (place?.target?.holdsNext) place.moveTo({ ...place.target, holdsNext: false });
+      send(to, info, request);
+    };
   }
 
   protected override sendTo(to: NodeConnections, info: AttemptInfo): void {
@@ -55,7 +67,7 @@ class SimulatedRouter extends NodeRouter {
   }
 }
 
-const headOf = ({ method, path }: InternalRequest): RequestHead => ({
+const headOf = ({ method, path }: SimulatedRequest): RequestHead => ({
   kind: 'head',
   method,
   path,
