@@ -8,7 +8,7 @@ import { waitUntil } from '../support/wait-until.ts';
 const app = fileURLToPath(new URL('../apps/sessions/socket-io-rooms.mjs', import.meta.url));
 const next = (socket: Socket, event: string): Promise<unknown> => new Promise((resolve) => socket.once(event, resolve));
 
-test('socket.io: a dynamic namespace on two of three nodes: requests complete, and a socket recovers on the third', async () => {
+test('completes requests in a dynamic namespace that two of three nodes have, and recovers a socket on the third', async () => {
   const cluster = await startCluster({ app, nodes: 3 });
   const cookies = new Map<string, string>();
   while (cookies.size < 3) {

@@ -17,7 +17,7 @@ const limitFiles = ({ child }: Worker, bytes: string) =>
   execFileSync('prlimit', [`--pid=${child.pid}`, `--fsize=${bytes}:`]);
 
 test.runIf(process.platform === 'linux')(
-  'express-session: the log refuses a change: nothing of it is sent or kept',
+  'neither sends nor keeps anything of a change that the log refuses',
   async () => {
     const worker = await serveApp('saving.mjs');
     const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
@@ -36,7 +36,7 @@ test.runIf(process.platform === 'linux')(
 );
 
 test.runIf(process.platform === 'linux')(
-  'express-session: a full log serves the reads that prolong a cookie, and refuses another maxAge',
+  'serves reads that prolong a cookie while the log is full, and refuses another maxAge',
   async () => {
     const worker = await serveApp('saving.mjs');
     const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
@@ -58,7 +58,7 @@ test.runIf(process.platform === 'linux')(
   },
 );
 
-test('express-session: a request that comes again: carried out once, with its first answer while that is kept', async () => {
+test('runs a repeated request once, and returns its first response while that is stored', async () => {
   const worker = await serveApp('saving.mjs');
   const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
   expect(session).toHaveLength(40);
@@ -73,7 +73,7 @@ test('express-session: a request that comes again: carried out once, with its fi
   expect(now.body).toBe('{"count":2}');
 });
 
-test('express-session: a session in a cookie that the balancer does not read: the node says which it reads', async () => {
+test('names the cookie that the balancer reads if a session is in another one', async () => {
   const worker = await serveApp('saving.mjs');
   const { cookie } = given(await worker.ask('/small', { method: 'POST' }));
   // The balancer names no session: it has found none.
@@ -83,7 +83,7 @@ test('express-session: a session in a cookie that the balancer does not read: th
   expect(worker.output().split('it reads JSESSIONID').length - 1).toBe(1);
 });
 
-test('express-session: destroy without a callback: the session is over when the answer is there', async () => {
+test('ends a session before the response if destroy has no callback', async () => {
   const worker = await serveApp('saving.mjs');
   const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
   expect((await worker.ask('/logout', { method: 'POST', headers: { cookie }, internal: { session } })).body).toBe(
@@ -93,7 +93,7 @@ test('express-session: destroy without a callback: the session is over when the 
   expect(after.body).toBe('{"count":0}');
 });
 
-test('express-session: keeps every increment of requests that arrive in one turn of the event loop', async () => {
+test('keeps every increment of requests that arrive in one turn of the event loop', async () => {
   const worker = await serveApp('saving.mjs');
   const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
   const askAll = (method: string) =>
@@ -110,7 +110,7 @@ test('express-session: keeps every increment of requests that arrive in one turn
   expect(counts.sort()).toEqual([2, 3, 4, 5, 6, 7, 8, 9]);
 });
 
-test('express-session: keeps a change if the app reloads the session right after its response', async () => {
+test('keeps a change if the app reloads the session right after its response', async () => {
   const worker = await serveApp('saving.mjs');
   const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
   const ask = (method: string, path: string) =>

@@ -18,17 +18,17 @@ async function seen(
 }
 
 describe.skipIf(!hasTomcat)('tomcat', () => {
-  test('tomcat: jvmRoute, by cookie and by URL: users stay at one node, and get a new session after its death', async () => {
+  test('keeps users at one node by jvmRoute in cookie or URL, and gives them a new session after its death', async () => {
     expect(await seen(startTomcats(names), ['--preset', 'tomcat'])).toEqual([lost, lost]);
   });
 
-  test('tomcat: jvmRoute and its own replication: users stay at one node, and go on after its death', async () => {
+  test('keeps users at one node by jvmRoute, and with its own replication keeps their sessions after its death', async () => {
     expect(await seen(startTomcats(names, { isReplicated: true }), ['--preset', 'tomcat'])).toEqual([kept, kept]);
   });
 });
 
 describe.skipIf(!hasJetty)('jetty', () => {
-  test('jetty: workerName, by cookie and by URL: users stay at one node, and get a new session after its death', async () => {
+  test('keeps users at one node by workerName in cookie or URL, and gives them a new session after its death', async () => {
     expect(await seen(startJetties(names), ['--preset', 'jetty'])).toEqual([lost, lost]);
   });
 });

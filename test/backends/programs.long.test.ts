@@ -74,36 +74,36 @@ afterAll(async () => {
   await endBackends();
 });
 
-test('express: sessions in the memory of each process: a user stays at one, and gets a new session after its death', () => {
+test('a user of Express with sessions in memory stays at one process, and gets a new session after its death', () => {
   expect(seen.get('express')).toEqual(lost);
 });
 
-test('stickiness: insert, hash, ip: a user stays at one node, finds the other after its death, and stays there when it is back', () => {
+test('with insert, hash or ip, a user stays at one node, moves after its death, and does not move back', () => {
   expect(seen.get('insert')).toEqual(lost);
   expect(seen.get('hash')).toEqual(lost);
   expect(seen.get('ip')).toEqual(lost);
 });
 
-test('asp.net, as recorded: sessions in each process: a user stays at one, and gets a new session after its death', () => {
+test('a user of a recorded ASP.NET app stays at one process, and gets a new session after its death', () => {
   expect(seen.get('aspnet')).toEqual(lost);
 });
 
 describe.skipIf(!hasPhp)('php', () => {
-  test('php: session files of each node: a user stays at one, and gets a new session after its death', () => {
+  test('keeps a user at the node with the session file, and begins a new session after its death', () => {
     expect(seen.get('php')).toEqual(lost);
   });
 
-  test('php: session files in one folder, JSESSIONID as the name: a user stays at one, and goes on after its death', () => {
+  test('keeps a user at one node by JSESSIONID, and with a shared folder keeps the session after its death', () => {
     expect(seen.get('php-together')).toEqual(kept);
   });
 });
 
 describe.skipIf(!hasDjango)('django', () => {
-  test('django: sessions in a database: a user stays at one node, and goes on after its death', () => {
+  test('keeps a user at one node, and with a database keeps the session after its death', () => {
     expect(seen.get('django')).toEqual(kept);
   });
 
-  test('django: sessions in the memory of each process, JSESSIONID as the name: a user stays at one, and gets a new session after its death', () => {
+  test('keeps a user at the process with the session by JSESSIONID, and begins a new session after its death', () => {
     expect(seen.get('django-memory')).toEqual(lost);
   });
 });

@@ -19,7 +19,7 @@ const ask = (socket: Socket): Promise<{ readonly node: string; readonly heard: n
 test.each([
   ['by polling alone', ['polling']],
   ['by polling, then by WebSocket', ['polling', 'websocket']],
-])('socket.io, %s: a connection stays at one node, and finds the other after its death', async (_, transports) => {
+])('a socket.io connection stays at one node, and moves to the other after its death: %s', async (_, transports) => {
   const started = await startNodeApps(['n1', 'n2'], 'socket-io-app.mjs');
   const cluster = await startInFront(started, ['--stickiness', 'insert']);
   const socket = io(cluster.url, { transports, withCredentials: true, forceNew: true, reconnectionDelay: 50 });

@@ -7,7 +7,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 afterEach(endBackends);
 
-test('programs under load: one after the other is killed and comes back: every request for a page is answered', async () => {
+test('serves every page under load while one upstream after the other is killed and returns', async () => {
   const started = await startNodeApps(['n1', 'n2'], 'express-app.mjs');
   const cluster = await startInFront(started, ['--preset', 'express']);
   const responses = new Map<number, number>();

@@ -75,7 +75,7 @@ async function findBarriers(page: Page): Promise<readonly string[]> {
 }
 
 /** What these counts cost in processor time depends on the machine: `npm run bench -- dashboard`. */
-test('dashboard: 8 nodes with 10,000 sessions: the open page is small, has no animation, and is drawn once a second', async () => {
+test('stays small, has no animation, and is drawn once a second with 8 nodes and 10,000 sessions', async () => {
   const page = await openPage({ viewport: laptop });
   await page.waitForFunction(() => document.fonts.status === 'loaded' && document.getAnimations().length === 0);
   const devtools = await page.context().newCDPSession(page);
@@ -99,7 +99,7 @@ test('dashboard: 8 nodes with 10,000 sessions: the open page is small, has no an
   await page.close();
 });
 
-test('dashboard: a kill by its button, with the keyboard alone: followed to the buddy, told to the end', async () => {
+test('kills a node by keyboard alone, and reports the failover to its end', async () => {
   const page = await openPage({ viewport: laptop });
   expect(page.url()).not.toContain(token);
   const victim = await followOne(page);
@@ -144,7 +144,7 @@ async function followOne(page: Page): Promise<string> {
 const isFocused = (page: Page, name: string): Promise<boolean> =>
   page.evaluate((wanted) => document.activeElement?.textContent === wanted, name);
 
-test('dashboard: without the token: asked for it, told where it is, a wrong one refused', async () => {
+test('asks for a missing token, says where it is, and refuses a wrong one', async () => {
   const page = await openPage({ viewport: laptop }, '');
   await page.getByRole('button', { name: 'Scale' }).click();
   const dialog = page.getByRole('dialog');
@@ -158,7 +158,7 @@ test('dashboard: without the token: asked for it, told where it is, a wrong one 
   await page.close();
 });
 
-test('dashboard: a dialog is closed and asked for again at once: it opens', async () => {
+test('opens a dialog again right after it was closed', async () => {
   const page = await openPage({ viewport: laptop });
   await page.getByRole('button', { name: 'Scale' }).click();
   const dialog = page.getByRole('dialog');
@@ -176,7 +176,7 @@ test('dashboard: a dialog is closed and asked for again at once: it opens', asyn
 test.each([
   ['light, on a laptop', { viewport: laptop, colorScheme: 'light' }],
   ['dark, on a phone', { viewport: phone, colorScheme: 'dark' }],
-] as const)('dashboard: %s: no barrier, nothing wider than the screen', async (_, options) => {
+] as const)('has no accessibility violation, and fits the screen: %s', async (_, options) => {
   const page = await openPage({ ...options, reducedMotion: 'reduce' });
   expect(await findBarriers(page)).toEqual([]);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(options.viewport.width);
@@ -208,7 +208,7 @@ async function openMock(count: number, viewport: typeof phone): Promise<Page> {
   return page;
 }
 
-test.each([12, 32])('dashboard: a failover among %i nodes: no lines, and no label covers another', async (count) => {
+test.each([12, 32])('draws a failover among %i nodes without lines or overlapping labels', async (count) => {
   const page = await openMock(count, laptop);
   expect(await page.locator('.copies path, .moved path').count()).toBe(0);
   expect(await page.locator('.moved text').count()).toBe(count - 1);
@@ -224,7 +224,7 @@ test.each([12, 32])('dashboard: a failover among %i nodes: no lines, and no labe
   await rowOf(page, `n${count - 1}`).waitFor();
 });
 
-test('dashboard: a canary, a pool and a crash: their figures and reasons are shown, markup as text', async () => {
+test('shows the figures and reasons of a canary, a pool and a crash, and shows markup as text', async () => {
   const page = await openMock(4, laptop);
   expect(await cellsOf(rowOf(page, 'v1'))).toMatchObject({ 'New users': '95 %', 'Error rate': '0.01 %' });
   expect(await cellsOf(rowOf(page, 'v2'))).toMatchObject({ 'New users': '5 %', 'Error rate': '2.5 %', p99: '14 ms' });
@@ -252,7 +252,7 @@ const crashingApp = `
   process.on('SIGWINCH', () => { throw new TypeError('private ${markup}'); });
   createServer((req, res) => res.end()).listen(process.env.PORT);`;
 
-test('dashboard: a real cluster: logs and error text only with the token; drain, recall and rolling restart work', async () => {
+test('shows logs and errors of a real cluster only with the token, and can drain, recall and restart', async () => {
   const folder = await folderWithPool();
   const app = join(folder, 'app.mjs');
   writeFileSync(app, crashingApp);
@@ -297,7 +297,7 @@ test('dashboard: a real cluster: logs and error text only with the token; drain,
   expect(await page.textContent('body')).not.toContain(markup);
 });
 
-test('dashboard: an open tab keeps its token over a restart, and does not send it to another cluster', async () => {
+test('an open tab keeps its token over a restart, and does not send it to another cluster', async () => {
   const options = { nodes: 1, flags: ['--admin-port', String(await reservePort())] };
   const first = await startCluster(options);
   const page = await openUrl((await operate(first, 'dashboard')).trim(), { viewport: laptop });
@@ -319,7 +319,7 @@ test('dashboard: an open tab keeps its token over a restart, and does not send i
   expect(other.output()).not.toContain('wrong token');
 });
 
-test('dashboard: the cluster stops: the page says so, and how old it is; nothing went wrong before', async () => {
+test('says that the cluster has stopped and how old the figures are, and has had no error before', async () => {
   expect(troubles).toEqual([]);
   const page = await openPage({ viewport: phone });
   await cluster.stop();

@@ -74,7 +74,7 @@ async function readEverywhere(cluster: SpawnedCluster, nodes: number): Promise<r
   return [...readers.values()];
 }
 
-test('broadcast: the examples of the page at three nodes: event streams get all news, also after a death, and caches no old price', async () => {
+test("with the manual's examples on three nodes, streams get all news, also after a death, and caches keep no old price", async () => {
   const folder = writeApp();
   const cluster = await startCluster({ folder, app: 'app.mjs', nodes: 3 });
   const publish = async (text: string): Promise<void> => {

@@ -36,7 +36,7 @@ const apps: readonly [args: readonly string[], first: object, second: object][] 
 ];
 
 test.each(apps)(
-  'client address: %s: two clients on one connection: each request shows its own',
+  "shows each request its own client's address when two clients share a connection: %s",
   async (args, ...all) => {
     const worker = await serveApp('client.mjs', { args });
     for (const [at, client] of [direct, another, direct].entries()) {
@@ -63,13 +63,13 @@ describe.each(['express', 'express4', 'fastify', 'koa'])('an app of %s that coun
   });
 });
 
-test('client address: a balancer of an earlier release, which does not name the client: what it forwards does', async () => {
+test('takes the address from the forwarded headers if a balancer of an earlier release does not name the client', async () => {
   const worker = await serveApp('client.mjs', { args: ['node'] });
   const { body } = await worker.ask('/', { headers: { 'x-forwarded-for': '198.51.100.1, 192.0.2.7' } });
   expect(JSON.parse(body)).toMatchObject({ remoteAddress: '192.0.2.7' });
 });
 
-test('client address: an upgraded connection: its client’s for good', async () => {
+test("keeps the client's address on an upgraded connection", async () => {
   const worker = await serveApp('client.mjs', { args: ['node'] });
   const internal = { 'limpet-request': drawRequest(), 'limpet-view': '1.1', 'limpet-client': direct.internal.client };
   const sent = request({
@@ -82,7 +82,7 @@ test('client address: an upgraded connection: its client’s for good', async ()
   expect(JSON.parse(told)).toEqual(['192.0.2.7', '192.0.2.7']);
 });
 
-test('client address: a cluster: clients on addresses of their own, in both lanes and behind a trusted proxy', async () => {
+test("shows each client's address in a cluster, in both lanes and behind a trusted proxy", async () => {
   const app = fileURLToPath(new URL('../apps/client.mjs', import.meta.url));
   const flags = ['--trust-proxy', '127.0.0.9'];
   const cluster = await startCluster({ app, nodes: 1, flags, appArguments: ['express'] });

@@ -8,7 +8,7 @@ const app = fileURLToPath(new URL('../fixtures/first-run-app.mjs', import.meta.u
 const startsOf = ({ folder }: SpawnedCluster): readonly string[] =>
   readFileSync(join(folder, 'starts'), 'utf8').trimEnd().split('\n');
 
-test('first node: it fails once, then all nodes die at once: never does a second one begin before one has ended', async () => {
+test('starts no second node before the first has finished its start, also after a failure and after all nodes have died', async () => {
   const cluster = await startCluster({ app, nodes: 3, appArguments: ['n1'] });
   const starts = startsOf(cluster);
   expect(starts.slice(0, 4)).toEqual(['begin n1', 'fail n1', 'begin n2', 'end n2']);
@@ -22,7 +22,7 @@ test('first node: it fails once, then all nodes die at once: never does a second
   expect(again[1]).toBe(again[0]?.replace('begin', 'end'));
 });
 
-test('first node: --start-together: all begin before the first has ended', async () => {
+test('starts all nodes at once with --start-together', async () => {
   const cluster = await startCluster({ app, nodes: 3, flags: ['--start-together'], env: { WAITS_FOR: '2' } });
   const starts = startsOf(cluster);
   expect(starts.slice(0, 2).map((line) => line.split(' ')[0])).toEqual(['begin', 'begin']);

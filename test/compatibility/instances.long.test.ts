@@ -27,7 +27,7 @@ const numbers = (cluster: SpawnedCluster, expected: readonly string[]): Promise<
     return JSON.stringify(seen) === JSON.stringify(expected);
   });
 
-test('NODE_APP_INSTANCE: a death, a drain, a canary and a deploy: exactly one node has 0', async () => {
+test('exactly one node has NODE_APP_INSTANCE 0 after a death, a drain, a canary and a deploy', async () => {
   const cluster = await startCluster({ app, nodes: 2 });
   await numbers(cluster, ['n1 0', 'n2 1']);
   await cluster.kill('n1');

@@ -25,7 +25,7 @@ async function startApp(nodes: number, text: string): Promise<SpawnedCluster> {
 }
 
 test.each(['From a bundled express-session', 'From connect-redis'])(
-  '%s: the session is there when its node has died',
+  'the example "%s" keeps a session when its node dies',
   async (heading) => {
     const cluster = await startApp(
       2,
@@ -51,7 +51,7 @@ test.each(['From a bundled express-session', 'From connect-redis'])(
 const beginning = /^```js\n(io\.engine.*?)^```$/ms.exec(page)?.[1] ?? '';
 
 test.each([['websocket'], ['polling']])(
-  'From node:cluster with @socket.io/sticky: by %s, sockets at all nodes hear each other',
+  'the example that replaces @socket.io/sticky lets sockets at all nodes hear each other by %s',
   async (transport) => {
     const cluster = await startApp(
       3,

@@ -7,7 +7,7 @@ const app = fileURLToPath(new URL('../fixtures/file-app.mjs', import.meta.url));
 const told = ({ events }: SpawnedCluster) =>
   events.filter(({ msg }) => String(msg).includes('written by several processes'));
 
-test('overwritten file: two nodes save their memory to one file: told once, with the page; one node: nothing to tell', async () => {
+test("warns once, and names the manual's page, if two nodes overwrite one file, but not with a single node", async () => {
   const cluster = await startCluster({ app, nodes: 2 });
   const save = async (at: number) => (await fetch(`${cluster.url}/${at}`, { method: 'POST' })).text();
   await waitUntil(async () => {

@@ -73,7 +73,7 @@ afterAll(() => {
   endClusters();
 });
 
-test("pm2: an app that says process.send('ready') when it is warm: no request before", async () => {
+test("sends an app no request before it calls process.send('ready')", async () => {
   expect((await user.post('/')).json()).toMatchObject({ isWarm: true, greeting: 'hello', count: 1 });
   for (let node = 0; node < nodes; node += 1) {
     const response = await fetch(`http://127.0.0.1:${inspectPort + node}/json/version`);
@@ -81,14 +81,14 @@ test("pm2: an app that says process.send('ready') when it is warm: no request be
   }
 });
 
-test('pm2: --watch, a file that does not parse: said, and the nodes go on', async () => {
+test('--watch reports a file that does not parse, and keeps the nodes running', async () => {
   const before = await pids();
   greet("'hello");
   await waitUntil(() => said('greeting.mjs does not parse'), { what: 'the word about the syntax' });
   expect(await pids()).toEqual(before);
 });
 
-test('pm2: --watch, a file changes: every node is restarted, the app ends in order, and who is signed in stays so', async () => {
+test('--watch restarts every node gracefully when a file changes, and users stay signed in', async () => {
   const before = await pids();
   const isRenewed = async () => {
     const status = await cluster.settled();
@@ -100,7 +100,7 @@ test('pm2: --watch, a file changes: every node is restarted, the app ends in ord
   expect(ended()).toBe(nodes);
 });
 
-test('pm2: --watch, a file changes again while the nodes are being restarted: all end up with the last one', async () => {
+test('--watch gives all nodes the last version of a file that changes again during the restart', async () => {
   await cluster.settled();
   const renewed = () => cluster.events.filter(({ change }) => change === 'restarted').length;
   const before = renewed();
@@ -115,7 +115,7 @@ test('pm2: --watch, a file changes again while the nodes are being restarted: al
   await countWhile(waitUntil(isLast, { timeout: 90_000, every: 500, what: 'the last greeting at every node' }));
 });
 
-test('pm2: --max-memory, a node grows above it: drained and restarted, and nothing else', async () => {
+test('--max-memory drains and restarts only the node that exceeds it', async () => {
   await cluster.settled();
   const before = await pids();
   const grown = (await user.get('/grow?mb=260')).json();
@@ -129,7 +129,7 @@ test('pm2: --max-memory, a node grows above it: drained and restarted, and nothi
   expect((await user.get('/')).json().held).toBe(0);
 });
 
-test('reload: a changed configuration: taken at once, by new processes, or named; a bad one changes nothing', async () => {
+test('a reload applies each change at once or by new processes, or names it, and an invalid file changes nothing', async () => {
   await cluster.settled();
   const before = await pids();
   expect((await user.get('/healthz')).json()).toHaveProperty('greeting');
@@ -155,7 +155,7 @@ test('reload: a changed configuration: taken at once, by new processes, or named
   await countWhile(waitUntil(isRenewed, { timeout: 60_000, what: 'processes with the new option' }));
 });
 
-test('reload: a new first secret: all nodes know it before one signs with it, and nobody is signed out', async () => {
+test('a reload gives all nodes a new secret before one signs with it, and signs nobody out', async () => {
   const { nodes: before } = await cluster.settled();
   const isSignedBy = (secret: string, id = '') => parseSessionId(id, deriveKeys([secret]).macKeys.map(sipKey)) !== null;
   const signsNew = async () => {

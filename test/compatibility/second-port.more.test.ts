@@ -44,7 +44,7 @@ const linesAbout = (cluster: SpawnedCluster, port: number): readonly unknown[] =
     .filter(({ msg }) => String(msg).includes(`limpet: port ${port} of the app`))
     .map(({ node, msg }) => [node, msg]);
 
-test('second port: open at one node where the app asked for it, told in one line; when that node dies another one has it', async () => {
+test("opens the app's second port at one node, says so in one line, and moves it when that node dies", async () => {
   const [mail, metrics, streams] = await Promise.all([reservePort(), reservePort(), reservePort()]);
   const other = createServer((socket) => socket.end('somebody else'));
   await once(other.listen(metrics, '127.0.0.1'), 'listening');

@@ -11,7 +11,7 @@ const routes: readonly (readonly [string, string])[] = [
 ];
 
 test.each(routes)(
-  'query of death: a GET route that %s, 8 times: nobody else loses anything',
+  'other users lose nothing when a GET route that %s is requested 8 times',
   async (_, path) => {
     // Whoever ran beside it waits for his turn until the cluster is whole, which takes a slow machine longer than usual.
     const cluster = await startCluster();

@@ -20,7 +20,7 @@ describe('a page that always crashes', () => {
   afterAll(() => endClusters());
 
   test.each(['POST', 'GET'])(
-    'a page that ends its node, asked for six times by %s while others are served: two nodes end, and only that page is refused',
+    'ends two nodes when it is requested six times by %s, and is then the only page that is refused',
     async (method) => {
       const before = deaths();
       let isOver = false;

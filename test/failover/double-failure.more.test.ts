@@ -4,7 +4,7 @@ import { auditSessions, killAtOnce, quiet } from '../support/double-failure.ts';
 import { createUsers } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('no buddy, two nodes die at once: fresh sessions, and the count of the lost equals the truth', async () => {
+test('without a buddy, users of two killed nodes get new sessions, and the lost ones are counted exactly', async () => {
   const cluster = await startCluster({ nodes: 3, flags: ['--copies', '1'] });
   expect(cluster.events.find(({ event }) => event === 'ready')?.msg).toContain('sessions die with their node');
   const users = await createUsers(cluster.url, 200);

@@ -21,7 +21,7 @@ async function whereTheyAre(users: readonly User[]): Promise<ReadonlyMap<User, s
 
 const countOf = (where: Iterable<string>, node: string): number => [...where].filter((at) => at === node).length;
 
-test('failover: one of four nodes with 3,600 sessions is killed: the survivors share its users, and give them back', async () => {
+test('the survivors share the users of a killed node and give them back, with four nodes and 3,600 sessions', async () => {
   const hold = join(temporaryFolder(), 'hold');
   const cluster = await startCluster({ env: { HOLD_FILE: hold } });
   // With so many users, each bound below is five standard deviations.

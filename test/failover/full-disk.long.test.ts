@@ -35,7 +35,7 @@ function fill(path: string): void {
   }
 }
 
-test('the disk is full when a node dies: failed over and told; with room again the views are written again', async () => {
+test('fails over on a full disk and reports it, and writes the views again when there is room', async () => {
   const { cluster, filler } = await startOnSmallDisk();
   const users = await createUsers(cluster.url, 60);
   const load = startLoad(users);
@@ -96,7 +96,7 @@ test('keeps the session log in the run directory when shared memory is too small
   expect(savedFiles(cluster)).toEqual([expect.stringMatching(/^saved-/)]);
 });
 
-test('the session log is full: changes are refused, told once and counted; acknowledged ones stay; with room it goes on', async () => {
+test('a full session log refuses and counts changes, warns once, keeps acknowledged ones, and recovers with room', async () => {
   const folder = '/dev/shm';
   const cluster = await startWithLittleMemory(['--session-log', folder]);
   // The cluster has its own mounts, which this link of proc(5) shows to other processes.

@@ -60,7 +60,7 @@ test('spares a node in pauses of 50 ms, 0.9 s and 2 s under load, kills it in an
   expect(changes(cluster, 'kill').slice(early)).toMatchObject([{ node: 'n1' }]);
 });
 
-test('a buddy stops for good: writes of the other nodes succeed before it is replaced', async () => {
+test('writes succeed at the other nodes before a stopped buddy is replaced', async () => {
   const cluster = await startCluster({ nodes: 2, flags });
   const users = await usersNotOn('n2', await createUsers(cluster.url, 60));
   const load = startLoad(users);
@@ -76,7 +76,7 @@ test('a buddy stops for good: writes of the other nodes succeed before it is rep
   expect(await load.end()).toMatchObject({ ...nothingLost, unknown: 0 });
 });
 
-test('pauses while nodes die and join: a worker that slept through views answers nobody wrongly', async () => {
+test('a worker that was paused while nodes died and joined gives no wrong response', async () => {
   const cluster = await startCluster({ nodes: 3, flags });
   const load = startLoad(await createUsers(cluster.url, 60), perSecond);
   let latePauses = 0;
@@ -106,7 +106,7 @@ test('pauses while nodes die and join: a worker that slept through views answers
   expect(changes(cluster, 'kill').length).toBeLessThanOrEqual(latePauses);
 });
 
-test('the supervisor stops and goes on, alone and with everyone else: nobody is killed for it', async () => {
+test('kills no worker after the supervisor was paused, alone or with all other processes', async () => {
   const cluster = await startCluster({ nodes: 2, flags });
   const { supervisor, nodes: before, view } = await cluster.status();
   const load = startLoad(await createUsers(cluster.url, 40), perSecond);
@@ -127,7 +127,7 @@ test('the supervisor stops and goes on, alone and with everyone else: nobody is 
   expect(changes(cluster, 'kill')).toEqual([]);
 });
 
-test('a worker stops while the supervisor is stopped too: it has its full time once the supervisor runs again', async () => {
+test('gives a stopped worker its full time after the supervisor was paused too', async () => {
   const cluster = await startCluster({ nodes: 2, flags });
   const { supervisor } = await cluster.status();
   const pid = await pidOf(cluster, 'n1');
@@ -140,7 +140,7 @@ test('a worker stops while the supervisor is stopped too: it has its full time o
   expect(performance.now() - wokeAt).toBeGreaterThan(killAfterMsMin);
 });
 
-test('a node was drained some seconds ago, another one stops: it is killed, and the drained one is not waited for', async () => {
+test('kills a stopped node without waiting for one that was drained seconds ago', async () => {
   const cluster = await startCluster({ nodes: 3 });
   const { code, stderr } = await runLimpet(['drain', 'n3', '--run-dir', cluster.runDir], { folder: cluster.folder });
   expect(code, stderr).toBe(0);

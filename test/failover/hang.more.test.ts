@@ -34,7 +34,7 @@ async function stopSuspect(node: string): Promise<{ readonly pid: number; releas
   return { pid: Number(pid), release: () => cluster.kill(other, 'SIGCONT') };
 }
 
-test('a slow machine: all workers stop together for longer than a kill takes: nobody is killed, nothing is lost', async () => {
+test('kills no worker and loses nothing if all workers pause together for longer than the hang limit', async () => {
   const before = await cluster.status();
   const load = startLoad(await createUsers(cluster.url, 20));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
@@ -50,7 +50,7 @@ test('a slow machine: all workers stop together for longer than a kill takes: no
   expect(after.view).toEqual(before.view);
 });
 
-test('a worker stops for good: suspect, no new sessions, killed, its users go on with everything they wrote', async () => {
+test('gives a stopped worker no new sessions, then kills it, and its users keep all their writes', async () => {
   const since = cluster.events.length;
   const load = startLoad(await createUsers(cluster.url, 40));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
@@ -89,7 +89,7 @@ test('POSTs that a hung worker has not read run once on another node, whatever t
   await cluster.settled();
 });
 
-test('a loop blocks for longer than the hang limit: killed, its sessions go on, the request that did it hangs no second', async () => {
+test('kills a worker whose loop is blocked, keeps its sessions, and lets the guilty request block no second worker', async () => {
   const since = cluster.events.length;
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);

@@ -3,7 +3,7 @@ import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('negative control: sessions without a buddy and one kill: the checker reports losses', async () => {
+test('the checker reports losses after a kill if sessions have no buddy', async () => {
   const cluster = await startCluster({ nodes: 2, flags: ['--store', 'memory'] });
   const load = startLoad(await createUsers(cluster.url, 60));
   await waitUntil(() => load.requests > 200, { what: 'the load' });

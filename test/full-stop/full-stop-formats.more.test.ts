@@ -48,7 +48,7 @@ test('the earliest session file is loaded, with every type in it', async () => {
   }
 });
 
-test('other keys than those that signed the ids: no session is served, and all are counted', async () => {
+test('serves no saved session under other keys, and counts them all', async () => {
   const cluster = await startCluster({ folder: folderOf('full-stop-1', false), nodes: 2 });
   expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 0, expired: 1, unverified: 2 });
   expect((await clientOf(cluster, ada).get('/api/me')).json()).toMatchObject({ name: null, count: 0 });
@@ -59,7 +59,7 @@ test('other keys than those that signed the ids: no session is served, and all a
 });
 
 test.each([1, 2])(
-  'a run directory of contract %i: sessions, a logout and a stored response are all there',
+  'loads the sessions, a logout and a stored response from a run directory of contract %i',
   async (contract) => {
     const name = `run-directory-${contract}`;
     const ids = JSON.parse(readFileSync(join(leftAt(name), 'ids.json'), 'utf8'));

@@ -19,7 +19,7 @@ const moments = [
   { at: 'after=saved-[^.]*$', isStop: true },
 ];
 
-test('everything killed at three moments of a start and two of a stop, with writes between: the next start has every write', async () => {
+test('keeps every write when all processes are killed at three moments of a start and two of a stop', async () => {
   const first = await startCluster({ nodes: 2 });
   let users = await createUsers(first.url, 100);
   await first.stop();
@@ -46,7 +46,7 @@ test('everything killed at three moments of a start and two of a stop, with writ
   expect([savedFiles(last), logsInSharedMemory(folder).length]).toEqual([[], 1]);
 });
 
-test('--session-log in a folder with other files: found by a takeover with another one, and by a start after the orphans have ended', async () => {
+test('finds a --session-log among other files, in a takeover that names another folder and in a start after the orphans have ended', async () => {
   const place = temporaryFolder();
   chmodSync(place, 0o755);
   writeFileSync(join(place, 'notes.txt'), 'not ours');
@@ -74,7 +74,7 @@ test('--session-log in a folder with other files: found by a takeover with anoth
   expect(readdirSync(place)).toEqual(['notes.txt']);
 });
 
-test('idle for longer than its limit while the cluster was down: the session has ended, and is counted', async () => {
+test('ends and counts a session that has passed its idle limit while the cluster was down', async () => {
   // Long enough that a slow stop does not let the session expire before it is saved.
   const flags = ['--idle', '4s'];
   const first = await startCluster({ nodes: 2, flags });
@@ -88,7 +88,7 @@ test('idle for longer than its limit while the cluster was down: the session has
   expect((await movedTo(second, client).get('/api/me')).json().name).toBe(null);
 });
 
-test('--keep-sessions off: a stop leaves nothing on disk, and a start loads nothing and leaves what is there', async () => {
+test('with --keep-sessions off, a stop saves nothing, and a start neither loads nor deletes saved sessions', async () => {
   const flags = ['--keep-sessions', 'off'];
   const first = await startCluster({ nodes: 2 });
   const client = new Client(first.url);
@@ -110,7 +110,7 @@ test('--keep-sessions off: a stop leaves nothing on disk, and a start loads noth
   expect((await movedTo(third, client).get('/api/me')).json().name).toBe(null);
 });
 
-test('a saved log is cut, another has a format to come: the start goes on, and says what is missing', async () => {
+test('starts with a truncated log and one of a future format, and says what is missing', async () => {
   const flags = ['--store', 'memory'];
   const before = await startCluster({ nodes: 2, flags });
   await createUsers(before.url, 30);
@@ -132,7 +132,7 @@ test('a saved log is cut, another has a format to come: the start goes on, and s
   expect(savedFiles(after).map((file) => file.split('.').at(-1))).toEqual(['damaged', 'unknown']);
 });
 
-test('the first view cannot be written: the start fails, and the next one has the sessions', async () => {
+test('fails a start that cannot write its first view, and keeps the sessions for the next', async () => {
   const before = await startCluster({ nodes: 2 });
   const client = new Client(before.url);
   await client.post('/login', 'Eve');
@@ -148,7 +148,7 @@ test('the first view cannot be written: the start fails, and the next one has th
   expect((await movedTo(after, client).get('/api/me')).json().name).toBe('Eve');
 });
 
-test('supervisor killed, its workers taken over, then a full stop: the next start has the sessions', async () => {
+test('keeps the sessions over a kill of the supervisor, a takeover and a full stop', async () => {
   const first = await startCluster({ nodes: 2 });
   const client = new Client(first.url);
   await client.post('/login', 'Nia');

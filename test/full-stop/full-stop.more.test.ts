@@ -10,7 +10,7 @@ import { createUsers, readOnce, startLoad } from '../support/load/load.ts';
 import { logsInSharedMemory, savedWordFor } from '../support/shared-memory.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('full stop under load, start with fewer nodes: every acknowledged write is there', async () => {
+test('keeps every acknowledged write over a stop under load and a start with fewer nodes', async () => {
   const before = await startCluster({ nodes: 3 });
   const users = await createUsers(before.url, 60);
   const load = startLoad(users, Number.POSITIVE_INFINITY);
@@ -32,7 +32,7 @@ test('full stop under load, start with fewer nodes: every acknowledged write is 
   expect(tally.acknowledged).toBeGreaterThan(100);
 });
 
-test('full stop by `limpet stop`: a person stays signed in, every type and a stored response come back, who signed out stays out', async () => {
+test('keeps sign-ins, sign-outs, every type and a stored response over `limpet stop`', async () => {
   const before = await startCluster({ nodes: 2 });
   const [client, other] = [new Client(before.url), new Client(before.url)];
   await client.post('/login', 'Zoë');
@@ -59,7 +59,7 @@ test('full stop by `limpet stop`: a person stays signed in, every type and a sto
   expect((await thief.get('/api/me')).json().name).toBe(null);
 });
 
-test('a record damaged while the cluster was down: counted and named, the other sessions are loaded', async () => {
+test('counts and names a damaged record, and loads the other sessions', async () => {
   const before = await startCluster({ nodes: 2 });
   const users = await createUsers(before.url, 40);
   await before.stop();
@@ -78,7 +78,7 @@ test('a record damaged while the cluster was down: counted and named, the other 
   expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ lost: 1, failedReads: 0, acknowledged: 39 });
 });
 
-test('loaded, written to, then everything is killed at once: the old state does not come back', async () => {
+test('does not return to the loaded state when all processes are killed after further writes', async () => {
   const first = await startCluster({ nodes: 2 });
   const client = new Client(first.url);
   await client.post('/login', 'Ann');
@@ -93,7 +93,7 @@ test('loaded, written to, then everything is killed at once: the old state does 
   expect((await movedTo(third, client).get('/api/me')).json().name).toBe(null);
 });
 
-test('the folder cannot be written: limpet stop says how many sessions are not saved, and why, and exits 1; the log stays for a second stop', async () => {
+test('limpet stop exits with 1 if it cannot write, says how many sessions are unsaved and why, and keeps the log for a second stop', async () => {
   const cluster = await startCluster({ nodes: 2 });
   await createUsers(cluster.url, 20);
   rmSync(join(cluster.runDir, 'sessions'), { recursive: true, force: true });
@@ -138,7 +138,7 @@ test.each([
   );
 });
 
-test('supervisor killed, then `limpet stop`: the command saves, and the next start has the sessions', async () => {
+test('`limpet stop` saves the sessions itself after the supervisor was killed', async () => {
   const before = await startCluster({ nodes: 2 });
   const client = new Client(before.url);
   await client.post('/login', 'Uma');

@@ -9,7 +9,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const modules = fileURLToPath(new URL('../../node_modules', import.meta.url));
 
-test('long path: a working directory of 200 characters with a space and an é: start, write, kill, read, stop', async () => {
+test('starts, survives a kill and stops in a folder of 200 characters with a space and an é', async () => {
   const start = join(temporaryFolder(), 'a b é ');
   const folder = join(start, 'x'.repeat(Math.max(1, 200 - start.length - 1)));
   expect(folder.length).toBeGreaterThanOrEqual(200);

@@ -22,21 +22,18 @@ const ways: readonly (readonly [string, (pid: number) => void])[] = [
   ],
 ];
 
-test.each(ways)(
-  'signals: %s under 50 requests per second: no failed request, exit 0, no process left',
-  async (_, send) => {
-    const cluster = await startCluster({ nodes: 2 });
-    const load = startSteadyLoad(new URL('/slow?ms=30', cluster.url), 50);
-    await waitUntil(() => load.answered > 50, { what: 'the load' });
-    send(cluster.supervisor.pid ?? 0);
-    expect(await cluster.ended()).toBe(0);
-    expect(await load.end()).toEqual([]);
-    await nothingLeft(cluster);
-    expect(existsSync(join(cluster.runDir, 'sockets', 'control'))).toBe(false);
-  },
-);
+test.each(ways)('stops under load with exit code 0, no failed request and no process left at %s', async (_, send) => {
+  const cluster = await startCluster({ nodes: 2 });
+  const load = startSteadyLoad(new URL('/slow?ms=30', cluster.url), 50);
+  await waitUntil(() => load.answered > 50, { what: 'the load' });
+  send(cluster.supervisor.pid ?? 0);
+  expect(await cluster.ended()).toBe(0);
+  expect(await load.end()).toEqual([]);
+  await nothingLeft(cluster);
+  expect(existsSync(join(cluster.runDir, 'sockets', 'control'))).toBe(false);
+});
 
-test('signals: SIGHUP without a terminal: the configuration is read again, and who serves goes on', async () => {
+test('reloads the configuration at SIGHUP without a terminal, and goes on serving', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const before = await cluster.settled();
   cluster.supervisor.kill('SIGHUP');
@@ -45,7 +42,7 @@ test('signals: SIGHUP without a terminal: the configuration is read again, and w
   expect((await cluster.status()).nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
 });
 
-test('limpet stop: from another terminal: start ends with 0, no process left', async () => {
+test('exits with 0 and leaves no process at limpet stop from another terminal', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const client = new Client(cluster.url);
   await client.post('/api/counter');

@@ -5,7 +5,7 @@ import { startSteadyLoad } from '../support/load/steady-load.ts';
 import { openStream } from '../support/streams.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 
-test('signals: a second SIGINT a second after the first: ends at once with 130, no process left', async () => {
+test('exits at once with 130 at a second SIGINT a second later, and leaves no process', async () => {
   const cluster = await startCluster({ nodes: 2, flags: ['--stop-timeout', '10m'] });
   await new Client(cluster.url).post('/api/counter');
   // A stop waits for this download.
@@ -27,7 +27,7 @@ test('signals: a second SIGINT a second after the first: ends at once with 130, 
   await waitUntil(() => cluster.pids().length === 0, { what: 'the last process to end' });
 });
 
-test('signals: the terminal is closed under 50 requests per second: no failed request, no process left', async () => {
+test('fails no request and leaves no process when the terminal is closed under load', async () => {
   // script(1), part of every Debian, gives the cluster a terminal of its own: killing script closes it.
   const terminal = await startCluster({
     nodes: 2,

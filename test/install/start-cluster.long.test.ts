@@ -23,14 +23,14 @@ function projectWith(program: string): string {
 
 const run = (folder: string) => runCommand('node', ['program.mjs'], { folder, timeoutMs: 200_000 });
 
-test('startCluster: the example of docs/exports.md: every node is killed, the session goes on, the program ends by itself', async () => {
+test('the example of docs/exports.md keeps its session while every node is killed, and ends by itself', async () => {
   const example = /^```js\n(import \{ startCluster \}.*?)^```$/ms.exec(page)?.[1] ?? '';
   const { code, stdout, stderr } = await run(projectWith(example));
   expect([code, stderr]).toEqual([0, '']);
   expect(stdout.split('\n').filter(Boolean)).toEqual(['visit 1', ' visit 2']);
 });
 
-test('startCluster: everything that is wrong is thrown at once, nothing is printed, no signal is listened to', async () => {
+test('startCluster throws all problems at once, prints nothing, and listens to no signal', async () => {
   const folder = projectWith(`
     import { startCluster } from 'limpet/cluster';
     const codes = [];
@@ -57,7 +57,7 @@ test('startCluster: everything that is wrong is thrown at once, nothing is print
   expect(existsSync(join(folder, '.limpet/cluster.json'))).toBe(false);
 });
 
-test('startCluster: status() counts a new session of a quiet site, although it cannot wait for a report', async () => {
+test('status() counts a new session of a quiet site, although it cannot wait for a report', async () => {
   const folder = projectWith(`
     import { setTimeout as sleep } from 'node:timers/promises';
     import { startCluster } from 'limpet/cluster';

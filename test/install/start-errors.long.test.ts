@@ -7,7 +7,7 @@ import { counterApp, startCluster, temporaryFolder } from '../support/cluster.ts
 import { runCommand, runLimpet } from '../support/command.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('start: the port is in use: names it and the option, exit 1', async () => {
+test('exits with 1 if the port is in use, and names the port and the option', async () => {
   const other = createServer().listen(0, '127.0.0.1');
   await waitUntil(() => other.listening);
   const address = other.address();
@@ -38,19 +38,19 @@ test('starts a repaired app at once after one that threw behind listen()', async
   expect((await cluster.status()).nodes).toMatchObject([{ health: 'alive', starts: 1 }]);
 });
 
-test('start: an unknown option: refused with a suggestion, exit 2', async () => {
+test('exits with 2 for an unknown option, and suggests another', async () => {
   const result = await runLimpet(['start', counterApp, '--node', '3'], { folder: temporaryFolder() });
   expect(result.code).toBe(2);
   expect(result.stderr).toMatch(/--node\b.*--nodes\b/s);
 });
 
-test('start: zero nodes: refused, exit 2', async () => {
+test('exits with 2 for zero nodes', async () => {
   const result = await runLimpet(['start', counterApp, '--nodes', '0'], { folder: temporaryFolder() });
   expect(result.code).toBe(2);
   expect(result.stderr).toContain('nodes');
 });
 
-test('start: the run directory of a living cluster: refused, the cluster goes on', async () => {
+test('refuses the run directory of a running cluster, which goes on', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const args = ['start', counterApp, '--port', '0', '--admin-port', '0', '--run-dir', cluster.runDir];
   const second = await runLimpet(args, { folder: cluster.folder });
@@ -59,7 +59,7 @@ test('start: the run directory of a living cluster: refused, the cluster goes on
   expect((await fetchOnce(cluster.url)).status).toBe(200);
 });
 
-test('start: one node: serves, and says what its death means', async () => {
+test('serves with one node, and says what its death would mean', async () => {
   const cluster = await startCluster({ nodes: 1 });
   expect((await fetchOnce(new URL('/api/counter', cluster.url), { method: 'POST', body: '' })).status).toBe(200);
   expect(cluster.output()).toMatch(/its sessions wait for the next process/);
@@ -81,7 +81,7 @@ function sendRaw(url: string, bytes: string): Promise<string> {
   });
 }
 
-test('bad input: oversized header 431, malformed request 400: the connection is closed, the cluster goes on', async () => {
+test('gives 431 for an oversized header and 400 for a malformed request, closes the connection, and goes on', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const long = `GET / HTTP/1.1\r\nHost: a\r\nX-Long: ${'x'.repeat(100_000)}\r\n\r\n`;
   expect(await sendRaw(cluster.url, long)).toMatch(/^HTTP\/1\.1 431 /);
@@ -92,7 +92,7 @@ test('bad input: oversized header 431, malformed request 400: the connection is 
   expect((await fetchOnce(cluster.url)).status).toBe(200);
 });
 
-test('no node ready: 503 not-executed with Retry-After at the deadline, served again when the node is back', async () => {
+test('gives 503 not-executed with Retry-After at the deadline if no node is ready, and serves when one is back', async () => {
   const hold = join(temporaryFolder(), 'hold');
   const cluster = await startCluster({ nodes: 1, env: { HOLD_FILE: hold }, flags: ['--deadline', '1s'] });
   writeFileSync(hold, 'n1');

@@ -42,7 +42,7 @@ const wrong: readonly (readonly [string, Name, RegExp])[] = [
   ['exits at once', 'exits', /exit 3/],
 ];
 
-test.each(wrong)('start: an app that %s: says why, gives up, exit 1, no process left', async (_, name, reason) => {
+test.each(wrong)('exits with 1 for an app that %s, says why, and leaves no process', async (_, name, reason) => {
   const cluster = clusterOf(name);
   expect(await cluster.ended()).toBe(1);
   const last = cluster.events.at(-1);
@@ -50,7 +50,7 @@ test.each(wrong)('start: an app that %s: says why, gives up, exit 1, no process 
   await waitUntil(() => cluster.pids().length === 0, { what: 'the last process to end' });
 });
 
-test('start: an app that throws at start: each node tries 5 times, its own error is shown once', async () => {
+test('tries each node 5 times if the app throws at its start, and shows the error once', async () => {
   const { events, ended } = clusterOf('throws');
   await ended();
   const shown = events.filter(({ event, msg }) => !event && String(msg).includes('Error: no database today'));
@@ -60,7 +60,7 @@ test('start: an app that throws at start: each node tries 5 times, its own error
   expect(starts.filter(({ node }) => node === 'n2')).toHaveLength(5);
 });
 
-test('start: one node of two cannot start: the other serves, status says why', async () => {
+test('serves with one node if the other cannot start, and the status says why', async () => {
   const cluster = clusterOf('half');
   const status = await waitUntil(
     async () => {
@@ -83,7 +83,7 @@ test('start: one node of two cannot start: the other serves, status says why', a
   expect((await fetchOnce(cluster.url)).body).toBe('fine');
 });
 
-test('start: a Node whose responses get past the gate: does not run the app, and says why', async () => {
+test('does not run the app on a Node whose responses bypass the gate, and says why', async () => {
   const folder = temporaryFolder();
   const bypass = `require('node:http').ServerResponse.prototype._writeRaw = function (data) {
     require('node:fs').writeSync(this.socket._handle.fd, data);
@@ -100,7 +100,7 @@ test('start: a Node whose responses get past the gate: does not run the app, and
 test.each([
   ['throws the refusal', "require('node:cluster').fork();"],
   ['swallows the refusal', "try { require('node:cluster').fork(); } catch { setTimeout(process.exit, 500, 1); }"],
-])('start: an app that forks itself and %s: says why at the first try and in the last line', async (_, text) => {
+])('explains at the first try and in the last line why an app fails that forks itself and %s', async (_, text) => {
   const folder = temporaryFolder();
   writeFileSync(join(folder, 'app.cjs'), text);
   const flags = ['--nodes', '2', '--port', '0', '--admin-port', '0', '--log', 'pretty'];

@@ -23,7 +23,7 @@ const everywhere = (port: number) => ({ address: '::', family: 'IPv6', port });
 const here = (port: number) => ({ address: '127.0.0.1', family: 'IPv4', port });
 const asClient = { ip: '203.0.113.7', protocol: 'https' };
 
-describe('apps: runs unchanged, and sees what it would see alone', () => {
+describe('an unchanged app', () => {
   const apps: [name: string, file: string, expected: object, nodeArgs?: readonly string[]][] = [
     [
       'node:http, ESM',
@@ -41,7 +41,7 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
     ['listen({ port, host })', 'options.mjs', { address: here(3000) }],
     ['listen(port, host, callback)', 'host-callback.mjs', { address: here(3000) }],
   ];
-  test.each(apps)('apps: %s', async (_name, file, expected, nodeArgs = []) => {
+  test.each(apps)('sees what it would see without Limpet: %s', async (_name, file, expected, nodeArgs = []) => {
     const worker = await serveApp(file, { nodeArgs });
     const response = await worker.ask('/', { headers: forwarded });
     expect(response.status, response.body).toBe(200);
@@ -51,7 +51,7 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
   });
 
   test.each([[[]], [['--late']]])(
-    'apps: metrics first, then the public port %s: the app is reached, metrics on loopback',
+    'is reached if it opens a metrics port before the public port %s, and has its metrics on loopback',
     async (args) => {
       const worker = await serveApp('two-servers.mjs', { args });
       const found = await waitUntil(async () => {
@@ -65,7 +65,7 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
     },
   );
 
-  test('apps: a forked child and a worker thread that listen: neither takes the socket, neither sees the mark', async () => {
+  test("passes neither the socket nor the worker's mark to a forked child or a thread that listens", async () => {
     const worker = await serveApp('family.mjs');
     const { fromChild, fromThread } = JSON.parse((await worker.ask('/')).body);
     for (const { port, run } of [fromChild, fromThread]) {
@@ -76,7 +76,7 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
 });
 
 test.runIf(process.platform === 'linux')(
-  'apps: V8’s helper threads have a lower priority than the event loop',
+  'runs with V8’s helper threads at a lower priority than the event loop',
   async () => {
     const { child } = await serveApp('plain.mjs');
     const pid = child.pid ?? 0;
@@ -87,13 +87,13 @@ test.runIf(process.platform === 'linux')(
   },
 );
 
-describe('apps: what cannot work', () => {
+describe('an app that cannot work', () => {
   test.each([
     ['https', 'LIMPET_APP_TLS'],
     ['http2', 'LIMPET_APP_TLS'],
     ['cluster', 'LIMPET_APP_CLUSTER'],
     ['fork', 'LIMPET_APP_CLUSTER'],
-  ])('apps: %s: ends with %s, on its output and in its death note', async (kind, code) => {
+  ])('(%s) ends with %s in its output and its death note', async (kind, code) => {
     const worker = await startApp('refused.mjs', { args: [kind] });
     expect(await worker.ended()).toEqual([1, null]);
     expect(worker.output()).toContain(code);
@@ -105,8 +105,8 @@ describe('apps: what cannot work', () => {
   });
 });
 
-describe('admission', () => {
-  test('admission: no request id: 400, and the app sees nothing of it', async () => {
+describe('a worker', () => {
+  test('gives 400 to a request without an id, and hides it from the app', async () => {
     const worker = await serveApp('plain.mjs');
     const sent = request({ socketPath: join(worker.sockets, 'n1.1.http'), path: '/' }).end();
     const [res] = await once(sent, 'response');
@@ -114,7 +114,7 @@ describe('admission', () => {
     res.resume();
   });
 
-  test('admission: not in the ring: 421 with the own view; a newer view lets it in', async () => {
+  test('gives 421 with its view while it is not in the ring, and serves after a newer view', async () => {
     const joining = viewOf(1, { ring: [], leaving: ['n1' as never] });
     const worker = await serveApp('plain.mjs', { view: joining });
     expect(await worker.ask('/')).toMatchObject({ status: 421, headers: { 'limpet-view': '1.1' }, body: '' });
@@ -123,18 +123,18 @@ describe('admission', () => {
     expect(await waiting).toMatchObject({ status: 200, headers: { 'limpet-view': '1.2' } });
   });
 
-  test('admission: a view that does not come by the deadline: 421', async () => {
+  test("gives 421 if the request's view has not come by the deadline", async () => {
     const worker = await serveApp('plain.mjs');
     const response = await worker.ask('/', { internal: { view: '1.9', deadline: '50' } });
     expect(response).toMatchObject({ status: 421, headers: { 'limpet-view': '1.1' } });
   });
 
-  test('admission: a probe: 204 in front of the app', async () => {
+  test('responds to a probe with 204, without the app', async () => {
     const worker = await serveApp('plain.mjs');
     expect(await worker.ask('/', { internal: { probe: '1' } })).toMatchObject({ status: 204, body: '' });
   });
 
-  test('admission: the body is held back until the worker says 102', async () => {
+  test('asks for a held body with 102', async () => {
     const worker = await startResponses();
     const id = drawRequest();
     const sent = request({
@@ -151,7 +151,7 @@ describe('admission', () => {
     expect((await res.setEncoding('utf8').toArray()).join('')).toBe('body');
   });
 
-  test('admission: a retried request that the log knows: its first answer, and the handler does not run', async () => {
+  test('returns the first response to a retry that the log knows, without running the handler', async () => {
     const worker = await startResponses();
     const session = sessionOf(await worker.ask('/json'));
     const requestId = drawRequest();
@@ -169,13 +169,16 @@ describe('admission', () => {
     ['POST', 'head', 502, 'executed'],
     ['GET', 'nothing', 200, undefined],
     ['GET', 'head', 200, undefined],
-  ])('admission: a retried %s unknown to the log after %s: %i %s', async (method, prior, status, verdict) => {
-    const worker = await startResponses();
-    const session = sessionOf(await worker.ask('/json'));
-    const response = await worker.ask('/json', { method, internal: { session, attempt: '2', prior } });
-    expect(response.status).toBe(status);
-    expect(response.headers['limpet-verdict']).toBe(verdict);
-  });
+  ])(
+    'responds to a retried %s that the log does not know, after %s had come back, with %i %s',
+    async (method, prior, status, verdict) => {
+      const worker = await startResponses();
+      const session = sessionOf(await worker.ask('/json'));
+      const response = await worker.ask('/json', { method, internal: { session, attempt: '2', prior } });
+      expect(response.status).toBe(status);
+      expect(response.headers['limpet-verdict']).toBe(verdict);
+    },
+  );
 });
 
 const bigFile = join(tmpdir(), `limpet-big-${process.pid}`);
@@ -183,7 +186,7 @@ const startResponses = (): Promise<Worker> => serveApp('responses.mjs', { args: 
 const sessionOf = (response: Response): string =>
   /JSESSIONID=([^;]+)/.exec(String(response.headers['set-cookie']))?.[1] ?? '';
 
-test('gate: every kind of response after a change of the session: complete, and the change is kept', async () => {
+test('completes every kind of response after a change of the session, and keeps the change', async () => {
   const worker = await startResponses();
   const session = sessionOf(await worker.ask('/json'));
   expect(session).toHaveLength(40);
@@ -229,7 +232,7 @@ async function openAt(worker: Worker, path: string): Promise<IncomingMessage> {
   return res;
 }
 
-test('gate: an event arrives while its stream is still open', async () => {
+test('delivers an event while its stream is still open', async () => {
   const worker = await startResponses();
   const events = (await openAt(worker, '/events')).setEncoding('utf8')[Symbol.asyncIterator]();
   expect((await events.next()).value).toBe('data: first\n\n');
@@ -237,7 +240,7 @@ test('gate: an event arrives while its stream is still open', async () => {
   expect((await events.next()).value).toBe('data: end\n\n');
 });
 
-test('gate: the app of a download of 200 MB is never far ahead of its slow reader', async () => {
+test('keeps a download of 200 MB from getting far ahead of its slow reader', async () => {
   const worker = await startResponses();
   let [bytes, ahead] = [0, 0];
   for await (const piece of await openAt(worker, '/download')) {
@@ -249,7 +252,7 @@ test('gate: the app of a download of 200 MB is never far ahead of its slow reade
   expect(ahead).toBeLessThan(20 * 2 ** 20);
 });
 
-test('gate: an upgrade: the 101 carries the echo, afterwards bytes pass untouched', async () => {
+test('echoes the request id in a 101, and passes later bytes untouched', async () => {
   const worker = await startResponses();
   const id = drawRequest();
   const headers = { host: 'a', connection: 'Upgrade', upgrade: 'echo', 'limpet-request': id, 'limpet-view': '1.1' };
@@ -262,8 +265,8 @@ test('gate: an upgrade: the 101 carries the echo, afterwards bytes pass untouche
   socket.destroy();
 });
 
-describe('ends', () => {
-  test('ends: process.exit in a handler: the note names the running requests', async () => {
+describe('a worker at its end', () => {
+  test('names the running requests in its death note after process.exit in a handler', async () => {
     const worker = await serveApp('ends.mjs');
     const hanging = drawRequest();
     const guilty = drawRequest();
@@ -275,7 +278,7 @@ describe('ends', () => {
     expect(await Promise.all([hangs, exits])).toEqual([null, null]);
   });
 
-  test('ends: an uncaught error: the note has its first line', async () => {
+  test('has the first line of an uncaught error in its death note', async () => {
     const worker = await serveApp('ends.mjs');
     const request = drawRequest();
     await worker.ask('/throw', { internal: { request } }).catch(() => null);
@@ -283,14 +286,14 @@ describe('ends', () => {
     expect(worker.deathNote()).toEqual({ running: [request], code: 1, error: 'TypeError: thrown on purpose' });
   });
 
-  test('ends: SIGKILL: no note', async () => {
+  test('leaves no death note after SIGKILL', async () => {
     const worker = await serveApp('ends.mjs');
     worker.child.kill('SIGKILL');
     expect(await worker.ended()).toEqual([null, 'SIGKILL']);
     expect(worker.deathNote()).toBeNull();
   });
 
-  test('ends: stop: running requests end, then exit 0, no note', async () => {
+  test('finishes running requests at a stop, and exits with 0 and no death note', async () => {
     const worker = await serveApp('ends.mjs');
     const slow = worker.ask('/slow', { agent: false });
     await waitUntil(() => worker.messages.some((message) => message.kind === 'stats' && message.inFlight === 1));
@@ -300,7 +303,7 @@ describe('ends', () => {
     expect(worker.deathNote()).toBeNull();
   });
 
-  test('ends: stop, the grace is over: exit 0 all the same', async () => {
+  test('exits with 0 also when the grace period is over', async () => {
     const worker = await serveApp('ends.mjs');
     const hangs = worker.ask('/hang', { agent: false }).catch(() => null);
     await waitUntil(() => worker.messages.some((message) => message.kind === 'stats' && message.inFlight === 1));
@@ -309,7 +312,7 @@ describe('ends', () => {
     expect(await hangs).toBeNull();
   });
 
-  test('ends: stop, the app listens for SIGTERM: it is told after the requests', async () => {
+  test('gives the app its SIGTERM after the requests', async () => {
     const worker = await serveApp('ends.mjs', { args: ['--sigterm'] });
     await worker.ask('/');
     worker.tell({ kind: 'stop', graceMs: 5_000 });
@@ -317,7 +320,7 @@ describe('ends', () => {
     expect(worker.output()).toContain('the app ends');
   });
 
-  test('ends: SIGTERM from outside while there is a supervisor: nothing happens', async () => {
+  test('ignores SIGTERM from outside while it has a supervisor', async () => {
     const worker = await serveApp('ends.mjs');
     worker.child.kill('SIGTERM');
     expect((await worker.ask('/')).body).toBe('ok');

@@ -57,7 +57,7 @@ async function refuseAlike(client: Client, operation: string, path: string): Pro
   expect([operation, ...bodies]).toEqual([operation, 400, 413, 415]);
 }
 
-test('admin API: a real cluster: every answer of docs/openapi.json is given, and is as described', async () => {
+test('a real cluster gives every response of docs/openapi.json as it is described', async () => {
   const cluster = await startCluster({ nodes: 2, folder: await folderWithPool() });
   const client = new Client(cluster);
   await createUsers(cluster.url, 20);

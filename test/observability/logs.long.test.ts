@@ -40,7 +40,7 @@ const readLines = (name: string) =>
     .filter(Boolean)
     .map((line) => JSON.parse(line));
 
-test('request id: in both lanes: the app reads the one that stands in the access log, or what the client calls it', async () => {
+test("the app sees the request id of the access log, or the client's own, in both lanes", async () => {
   for (const options of lanes) {
     const { 'x-request-id': id } = (await ask('GET', `/headers?token=${query}`, options)).json();
     const line = await waitUntil(() => readLines('access.log').find(({ request }) => request === id));
@@ -51,7 +51,7 @@ test('request id: in both lanes: the app reads the one that stands in the access
   await waitUntil(() => readLines('access.log').find(({ clientRequest }) => clientRequest === 'edge-7'));
 });
 
-test('rotation: the file is moved away and SIGUSR1 sent: the next lines are in a new one', async () => {
+test('writes to a new file after the log is moved away and SIGUSR1 is sent', async () => {
   renameSync(join(logs(), 'access.log'), join(logs(), 'access.log.1'));
   cluster.supervisor.kill('SIGUSR1');
   await waitUntil(async () => {
@@ -62,7 +62,7 @@ test('rotation: the file is moved away and SIGUSR1 sent: the next lines are in a
   expect([code, JSON.parse(stdout).path]).toEqual([0, '/']);
 });
 
-test('secrets: cookies, sessions, headers and queries, in both lanes, while nodes die: nothing of them is written anywhere', async () => {
+test('logs no cookies, sessions, headers or queries in either lane, also while nodes die', async () => {
   for (const options of lanes) {
     await ask('POST', `/login?token=${query}`, options, session);
     const me = await ask('GET', `/api/me?token=${query}`, options);
@@ -89,7 +89,7 @@ test('secrets: cookies, sessions, headers and queries, in both lanes, while node
   expect(found.map(([name]) => name)).toEqual([]);
 });
 
-test('the end: every request has its line, and what a node said of a request names it', async () => {
+test('has logged every request, and names a suspected request by its id in the access log', async () => {
   const lines = ['access.log.1', 'access.log'].flatMap(readLines);
   expect(lines).toHaveLength(asked);
   const ended = cluster.events.find(({ msg }) => msg === 'a request may have ended the node that ran it');

@@ -25,7 +25,7 @@ const command = async (...args: readonly string[]): Promise<string> => {
   return stdout;
 };
 
-test('output: lines of JSON of 20 KB, 64 KiB and 1 MB: each is one line for limpet start and limpet logs', async () => {
+test('limpet start and limpet logs keep JSON lines of 20 KB, 64 KiB and 1 MB whole', async () => {
   const sizes = [20_000, 65_536, 1_000_000];
   for (const size of sizes) await user.get(`/?size=${size}`);
   const sizesIn = (lines: readonly string[]): readonly number[] =>
@@ -40,7 +40,7 @@ test('output: lines of JSON of 20 KB, 64 KiB and 1 MB: each is one line for limp
   expect(sizesIn((await command('logs', '--lines', '2')).split('\n'))).toEqual(sizes.slice(1));
 });
 
-test('output: a user sends an escape sequence and a line end: no command acts on them', async () => {
+test('no command acts on an escape sequence or a line end that a user has sent', async () => {
   const text = '\x1b[2J\x1b[31mall is lost\nn9 forged';
   await user.get(`/?text=${encodeURIComponent(text)}`);
   await waitUntil(() => cluster.output().includes('all is lost'), { what: 'limpet start to print it' });
@@ -63,7 +63,7 @@ test('output: a user sends an escape sequence and a line end: no command acts on
   expect(printed.curl).toMatch(/^x-said: of .*\\u009b2J$/m);
 });
 
-test('output: a limit refuses requests: log and status name its option once, and logs are in order of time', async () => {
+test('log and status name the option of a refusing limit once, and logs are in order of time', async () => {
   const headers = { cookie: `sso=${'v'.repeat(50_000)}` };
   for (let sent = 0; sent < 3; sent++) expect((await fetchOnce(cluster.url, { headers })).status).toBe(431);
   await waitUntil(() => cluster.output().includes('--cookie-bytes'), { what: 'the warning' });

@@ -54,13 +54,13 @@ interface Sample {
   readonly value: readonly [number, string];
 }
 
-test.skipIf(!isInstalled)('alert rules: promtool: they are sound, and fire when they should', async () => {
+test.skipIf(!isInstalled)('promtool accepts the alert rules, and they fire when they should', async () => {
   expect(await runCommand('promtool', ['check', 'rules', alerts('limpet.yml')])).toMatchObject({ code: 0 });
   expect(await runCommand('promtool', ['test', 'rules', alerts('limpet.test.yml')])).toMatchObject({ code: 0 });
 });
 
 test.skipIf(!isInstalled)(
-  'a real Prometheus scrapes a cluster while a node dies: counts go on, and nothing is complained of',
+  'a real Prometheus scrapes without errors while a node dies, and the counters go on',
   async () => {
     const folder = temporaryFolder();
     const program = await new TestUpstream('n1').listen();

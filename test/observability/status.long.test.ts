@@ -9,7 +9,7 @@ import { createUsers, readOnce } from '../support/load/load.ts';
 import { type DeathJson, fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('status: a death: the line, status and the command tell the same measured figures', async () => {
+test('the log, the status and the command give the same figures for a death', async () => {
   const cluster = await startCluster();
   const users = await createUsers(cluster.url, 200);
   const before = await waitUntil(
@@ -37,7 +37,7 @@ test('status: a death: the line, status and the command tell the same measured f
   expect(users.filter(({ check }) => check.lost > 0 || check.failedReads > 0)).toEqual([]);
 });
 
-test('status: the table, the JSON and the admin port: one truth, no secret in any line', async () => {
+test('the table, the JSON and the admin port agree, and show no secret', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const [user] = await createUsers(cluster.url, 1);
   const id = user?.client.cookies.get('JSESSIONID') ?? 'none';

@@ -22,7 +22,7 @@ afterAll(() => {
 
 const limpet = (...args: readonly string[]) => runLimpet(args, { folder: cluster.folder });
 
-test('why: the cookie of a session: the node that answers for it, and the one that goes on', async () => {
+test('limpet why names the primary and the buddy of a session cookie', async () => {
   const { node } = (await user.post('/api/counter')).json();
   const { code, stdout } = await limpet('why', user.cookieHeader, '--json');
   const { primary, ranks, held } = JSON.parse(stdout);
@@ -36,7 +36,7 @@ test('why: the cookie of a session: the node that answers for it, and the one th
   expect([forged.code, forged.stderr]).toEqual([1, expect.stringContaining('not the id of a session')]);
 });
 
-test('curl: each node answers for itself; a session only where it lives, and nobody else learns a header', async () => {
+test('limpet curl reaches each node, opens a session only at its primary, and shows no internal header', async () => {
   for (const node of ['n1', 'n2', 'n3']) {
     const response = await limpet('curl', node, '/api/me', '-i');
     expect(response.stdout).toContain(`"node":"${node}"`);
@@ -52,7 +52,7 @@ test('curl: each node answers for itself; a session only where it lives, and nob
   expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining(`this session is on ${node}`)]);
 });
 
-test('top: in a terminal: shows, kills after a question, fits a smaller window, and gives the terminal back', async () => {
+test('limpet top shows the cluster, asks before a kill, fits a smaller window, and restores the terminal', async () => {
   const name = `limpet-test-${randomBytes(4).toString('hex')}`;
   const tmux = async (...args: readonly string[]) => {
     const { code, stdout, stderr } = await runCommand('tmux', ['-L', name, ...args], { folder: cluster.folder });

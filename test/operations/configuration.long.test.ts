@@ -24,7 +24,7 @@ afterAll(() => {
   for (const program of programs) program.close();
 });
 
-test('configuration: an app and pools in a YAML file: each gets its hosts and paths, and a reload moves them', async () => {
+test('routes hosts and paths to an app and pools by a YAML file, and a reload moves them', async () => {
   const folder = temporaryFolder();
   const write = (old: string) =>
     writeFileSync(

@@ -52,7 +52,7 @@ class Debugger {
   }
 }
 
-test('a debugger stops a worker at a breakpoint for longer than the hang limit: nobody is killed', async () => {
+test('does not kill a worker that stays at a breakpoint for longer than the hang limit', async () => {
   const flags = ['--hang-kill', '2s', '--node-args', '--inspect=127.0.0.1:0'];
   const cluster = await startCluster({ nodes: 2, flags });
   const user = new Client(cluster.url);
@@ -82,7 +82,7 @@ test('a debugger stops a worker at a breakpoint for longer than the hang limit: 
   person.close();
 });
 
-test('SIGUSR1 opens the debugger of a worker whose loop is blocked already: it is not killed', async () => {
+test('does not kill a blocked worker whose debugger SIGUSR1 has opened', async () => {
   const flags = ['--hang-kill', '4s', '--node-args', `--inspect-port=127.0.0.1:${await reservePort()}`];
   const cluster = await startCluster({ nodes: 2, flags });
   const user = new Client(cluster.url);

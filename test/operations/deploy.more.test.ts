@@ -51,7 +51,7 @@ test('a version that has failed each of its few requests is not confirmed, with 
 });
 
 // The last test, because it leaves another version.
-test('deploy under load: users move with their sessions, the old nodes end; a program that ends at once changes nothing', async () => {
+test('a deploy under load moves users with their sessions and ends the old nodes, and one that exits at once changes nothing', async () => {
   const users = await createUsers(cluster.url, 60);
   const load = startLoad(users);
   expect(await operate(cluster, 'deploy', counterApp, '--over', '2s')).toMatch(/v2 serves all users/);

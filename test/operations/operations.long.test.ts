@@ -58,7 +58,7 @@ test('reports how much of a drain is left, and gives each node its share when 4 
   expect((await cluster.status()).lastDeaths).toEqual([]);
 });
 
-test('a node is killed by command while it ends in order: the command is answered', async () => {
+test('the command that kills a node gets its response although the node is already stopping', async () => {
   const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '4s'] });
   const url = new URL('/echo', cluster.url).href.replace(/^http/, 'ws');
   for (let at = 0; at < 12; at += 1) {

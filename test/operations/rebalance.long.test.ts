@@ -8,7 +8,7 @@ const wholeCore = fileURLToPath(new URL('../fixtures/whole-core.cjs', import.met
 
 const nodeOf = async ({ client }: User): Promise<string> => (await client.get('/api/me')).json<{ node: string }>().node;
 
-test('rebalance: eight busy users on one node of three: some of them go elsewhere with their sessions, nobody else does', async () => {
+test('rebalancing moves some of eight busy users off their node with their sessions, and nobody else', async () => {
   const cluster = await startCluster({ nodes: 3, flags: ['--rebalance', 'on', `--node-args=--require ${wholeCore}`] });
   const users = await createUsers(cluster.url, 90);
   const homes = await Promise.all(users.map(nodeOf));

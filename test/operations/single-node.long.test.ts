@@ -38,7 +38,7 @@ test('shows a paused node in the status, and lets the same process go on', async
   expect(after.nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
 });
 
-test('one node: a reload that needs a new process restarts it, and no session is lost', async () => {
+test('restarts the only node for a reload that needs a new process, and loses no session', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-reload-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, '.env');

@@ -7,7 +7,7 @@ import { allAtHome, countOf, versionsSeen } from '../support/versions.ts';
 
 const harmless = { failedReads: 0, lost: 0, doubled: 0 };
 
-test('1,000 users, 5 % canary, one of its nodes killed, a deploy in the middle: whoever sees it still does, nobody else', async () => {
+test('a canary of 5 % keeps exactly its users among 1,000 through a kill and a deploy', async () => {
   const cluster = await startCluster({ nodes: 3 });
   await operate(cluster, 'canary', 'start', counterApp, '--share', '5', '--nodes', '2');
   const users = await createUsers(cluster.url, 1_000);
@@ -31,7 +31,7 @@ test('1,000 users, 5 % canary, one of its nodes killed, a deploy in the middle: 
   expect(countOf(fresh, 'v2')).toBeLessThan(85);
 });
 
-test('200 users moved, then the supervisor and a node killed: each is where he was put, and has what he had', async () => {
+test('200 moved users keep their node and their data when the supervisor and a node are killed', async () => {
   const cluster = await startCluster({ nodes: 4 });
   const users = await createUsers(cluster.url, 200);
   const links = new Map<string, string>();

@@ -6,7 +6,7 @@ import { countOf, versionsSeen } from '../support/versions.ts';
 
 const harmless = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
-test('a canary under load: a share of new users sees it, each for good; a link leads there and back; recalled without loss', async () => {
+test('a canary under load keeps its share of new users, can be entered and left by a link, and is recalled without loss', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const old = await createUsers(cluster.url, 20);
   expect(await operate(cluster, 'canary', 'start', counterApp, '--share', '50')).toMatch(/v2 runs on n3 and gets 50 %/);

@@ -21,7 +21,7 @@ const childrenOf = (pid: number): readonly number[] =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').trim().split(' ').map(Number);
 
 test.skipIf(process.getuid?.() !== 0)(
-  'a container: limpet is process 1 on a read-only root: kills leave no zombies, SIGTERM ends all in good order',
+  'as process 1 on a read-only root, Limpet leaves no zombies after kills, and stops gracefully at SIGTERM',
   async () => {
     const cluster = await startCluster({ nodes: 3, through: contained });
     const [first = 0] = childrenOf(cluster.supervisor.pid ?? 0);

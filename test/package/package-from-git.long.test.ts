@@ -13,7 +13,7 @@ async function run(command: string, options: CommandOptions): Promise<string> {
   return stdout;
 }
 
-test('package: installed from a git address: it has its command, its entries and their types, and runs the app of the README', async () => {
+test("installed from git, the package has its command, entries and types, and runs the README's app", async () => {
   // A repository with the files as they are now, committed or not.
   const origin = join(temporaryFolder(), 'limpet');
   const files = await run('git ls-files --cached --others --exclude-standard', { folder: repositoryRoot });

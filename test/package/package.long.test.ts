@@ -36,7 +36,7 @@ const bytesIn = (path: string): number =>
     .filter((entry) => entry.isFile())
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 
-test('package: it is as small as the design page says, with as many packages', () => {
+test('the package is as small as the design page says, and has as many dependencies', () => {
   const claim = /below ([\d.]+) MB to download and ([\d.]+) MB\s+installed, the (\d+) packages/.exec(
     readFileSync(join(root, 'contributing/design.md'), 'utf8'),
   );
@@ -48,7 +48,7 @@ test('package: it is as small as the design page says, with as many packages', (
   expect(others).toHaveLength(Number(count));
 });
 
-test('package: publint has nothing to say, and the types are not wrong', async () => {
+test('the package passes publint and arethetypeswrong', async () => {
   const data = Uint8Array.from(readFileSync(tarball));
   expect((await publint({ pack: { tarball: data.buffer }, strict: true })).messages).toEqual([]);
   const checked = await checkPackage(createPackageFromTarballData(data));
@@ -78,7 +78,7 @@ export async function run(): Promise<string | undefined> {
 }
 `;
 
-test('package: its types hold for ES modules and CommonJS, as Node and as bundlers resolve them', async () => {
+test('the types hold for ES modules and CommonJS, as Node and as bundlers resolve them', async () => {
   for (const name of ['use.mts', 'use.cts']) writeFileSync(join(folder, name), typed);
   mkdirSync(join(folder, 'node_modules/@types'));
   for (const name of ['@types/node', 'undici-types'])
@@ -96,7 +96,7 @@ test('package: its types hold for ES modules and CommonJS, as Node and as bundle
   }
 });
 
-test('package: installed with express, it loads both ways, is started by npx, and survives a kill', async () => {
+test('installed with express, it loads both ways, is started by npx, and survives a kill', async () => {
   await install(folder, ['express']);
 
   // Those that need nothing of their framework but its types.
@@ -152,7 +152,7 @@ test.each([
   ['Yarn', '@yarnpkg/cli-dist', 'yarn', '.pnp.cjs'],
   ['pnpm', 'pnpm', 'pnpm', 'node_modules/.pnpm'],
 ])(
-  "package: installed with the current %s, it runs the README's app through a kill and a full stop",
+  "installed with the current %s, it runs the README's app through a kill and a full stop",
   async (_, name, command, sign) => {
     const [tools, app] = [join(base, `${command}-itself`), join(base, command)];
     for (const made of [tools, app]) {

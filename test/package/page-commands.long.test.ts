@@ -58,13 +58,13 @@ async function startReader(nodes: number): Promise<(place: string, commands: rea
   };
 }
 
-test('what pages tell a cluster, one block of commands after the other', async () => {
+test("the manual's commands for a running cluster, block by block", async () => {
   const run = await startReader(4);
   for (const { place, commands } of toCluster) if (!isOfVersions(commands)) await run(place, commands);
 });
 
 const ofVersions = toCluster.filter(({ commands }) => isOfVersions(commands));
-test.each(ofVersions)('$place: a cluster does what it is told', async ({ place, commands }) => {
+test.each(ofVersions)('succeed at $place', async ({ place, commands }) => {
   const run = await startReader(2);
   // Where a page goes on from the block before, there is a second version already.
   const isGoingOn = !/canary start|deploy/.test(commands.join());
@@ -79,7 +79,7 @@ async function startUpstream(): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test.each([...new Set(all.filter(isStart))])('%s: starts', async (command) => {
+test.each([...new Set(all.filter(isStart))])('%s starts a cluster', async (command) => {
   const { folder } = readersFolder();
   const words = splitCommands(command.replaceAll(/http:\/\/[\d.:]+/g, await startUpstream()))[0] ?? [];
   const [file = '', ...flags] = words.slice(words.indexOf('start') + 1);
@@ -93,7 +93,7 @@ test.each([...new Set(all.filter(isStart))])('%s: starts', async (command) => {
   expect(await cluster.stop()).toBe(0);
 });
 
-test.each([...new Set(all.filter(isInRepository))])('%s: ends well', async (command) => {
+test.each([...new Set(all.filter(isInRepository))])('%s succeeds', async (command) => {
   const { code, stdout, stderr } = await runCommand('bash', ['-c', command], {
     folder: repositoryRoot,
     timeoutMs: 200_000,

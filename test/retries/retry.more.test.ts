@@ -27,7 +27,7 @@ async function counted(): Promise<Client> {
 
 const countOf = async (client: Client) => (await client.get('/api/counter')).json().count;
 
-test('POST whose worker dies before it has committed: 502 unknown, no Retry-After, not run again', async () => {
+test('a POST gets 502 unknown without Retry-After, and is not retried, if its worker dies before the commit', async () => {
   await cluster.settled();
   const client = await counted();
   const response = await client.post('/die');
@@ -36,7 +36,7 @@ test('POST whose worker dies before it has committed: 502 unknown, no Retry-Afte
   client.close();
 });
 
-test('POST whose worker dies after it has committed: 502 executed, no Retry-After, not run again', async () => {
+test('a POST gets 502 executed without Retry-After, and is not retried, if its worker dies after the commit', async () => {
   await cluster.settled();
   const client = await counted();
   const response = await client.post('/commit-and-die');
@@ -45,7 +45,7 @@ test('POST whose worker dies after it has committed: 502 executed, no Retry-Afte
   client.close();
 });
 
-test('GET that changes the session, its worker dies before it has committed: run once more, counted once', async () => {
+test('a GET that writes is retried and counts once if its worker dies before the commit', async () => {
   await cluster.settled();
   const client = await counted();
   const response = await client.get(`/die-once?flag=${encodeURIComponent(join(folder, 'died'))}`);
@@ -61,7 +61,7 @@ function dieOnce(path: string): string {
   return `${path}?flag=${encodeURIComponent(join(folder, `first-${flags}`))}`;
 }
 
-test('POST with an Idempotency-Key, its worker dies before it has committed: run once more, counted once, answered alike again', async () => {
+test('a POST with a key is retried, counts once and has its response stored if its worker dies before the commit', async () => {
   await cluster.settled();
   const client = await counted();
   const path = dieOnce('/die-once');
@@ -74,7 +74,7 @@ test('POST with an Idempotency-Key, its worker dies before it has committed: run
   client.close();
 });
 
-test('POST with an Idempotency-Key, its worker dies between its commit and its answer: executed, however often it is repeated', async () => {
+test('a POST with a key gets executed at each repetition if its worker dies between commit and response', async () => {
   await cluster.settled();
   const client = await counted();
   for (let attempt = 0; attempt < 3; attempt += 1) {
@@ -85,7 +85,7 @@ test('POST with an Idempotency-Key, its worker dies between its commit and its a
   client.close();
 });
 
-test('POST with an Idempotency-Key and without a session, its worker dies: run once more', async () => {
+test('a POST with a key and no session is retried if its worker dies', async () => {
   await cluster.settled();
   const client = new Client(cluster.url);
   const response = await client.post(dieOnce('/die-once'), '', { headers: { 'idempotency-key': 'third-order' } });
@@ -93,7 +93,7 @@ test('POST with an Idempotency-Key and without a session, its worker dies: run o
   client.close();
 });
 
-test('POST of a declared route, its worker dies before it has committed: run once more, counted once', async () => {
+test('a POST to a replayable route is retried and counts once if its worker dies before the commit', async () => {
   await cluster.settled();
   const client = await counted();
   const response = await client.post(dieOnce('/declared/die-once'));
@@ -102,7 +102,7 @@ test('POST of a declared route, its worker dies before it has committed: run onc
   client.close();
 });
 
-test('POST with an Idempotency-Key, its worker is stopped in the middle of it: replaced, run once more, counted once', async () => {
+test('a POST with a key is retried and counts once if its worker is stopped and replaced', async () => {
   await cluster.settled();
   const client = await counted();
   const headers = { 'idempotency-key': 'fourth-order' };
@@ -112,7 +112,7 @@ test('POST with an Idempotency-Key, its worker is stopped in the middle of it: r
   client.close();
 });
 
-test('POST without a session whose worker dies: 502 unknown: nobody can be asked', async () => {
+test('a POST without a session gets 502 unknown if its worker dies', async () => {
   await cluster.settled();
   const client = new Client(cluster.url);
   const response = await client.post('/die');

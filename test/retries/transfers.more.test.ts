@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { startCluster } from '../support/cluster.ts';
 import { demoApp, Payer, sendThroughKills } from '../support/load/transfers.ts';
 
-test('transfers: 200 under keys through 10 kills, repeated until answered: the sum is right, repetitions are answered alike', async () => {
+test('200 transfers with keys add up through 10 kills, and their repetitions get the same responses', async () => {
   const cluster = await startCluster({ app: demoApp });
   const payers = Array.from({ length: 10 }, () => new Payer(cluster.url));
   await Promise.all(payers.map((payer, at) => payer.signIn(`payer ${at}`)));

@@ -3,7 +3,7 @@ import { startCluster } from '../support/cluster.ts';
 import { createUsers } from '../support/load/load.ts';
 import { sendThroughKills } from '../support/load/transfers.ts';
 
-test('POSTs without a key through 6 kills: each is answered, or told that it ran or cannot be known; what is counted lies in between', async () => {
+test('POSTs without a key get a response, executed or unknown through 6 kills, and the count agrees with these outcomes', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const users = await createUsers(cluster.url, 20);
   const acknowledged = users.map(() => 1);

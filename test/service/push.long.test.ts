@@ -25,7 +25,7 @@ describe('an app that makes its database after the install', () => {
   const asApp = (line: string): Promise<string> =>
     host.run(`cd ${state}/current\nrunuser -u orders -- sh -c '${line}'`);
 
-  test('keeps it: the push stops, changes nothing, and prints the command that shares it', async () => {
+  test('keeps that database, because the push stops, changes nothing, and prints the command that shares it', async () => {
     await app.create();
     await app.run(`${app.install} --git`);
     expect(await app.push('echo 1 >counter.json\nmkdir content\necho a >content/a.md')).toContain('serves all users');

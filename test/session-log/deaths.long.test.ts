@@ -67,15 +67,15 @@ beforeAll(async () => {
 });
 afterAll(endClusters);
 
-test('all nodes are killed in the same moment: no request fails', () =>
+test('fails no request when all nodes are killed at once', () =>
   underLoad(() => killAtOnce(cluster, ['n1', 'n2', 'n3', 'n4'])));
 
-test('a kill in the middle of an append: no request fails, and the torn record is counted', async () => {
+test('fails no request at a kill during an append, and counts the torn record', async () => {
   await underLoad(() => killAt('append'));
   await waitUntil(async () => ((await cluster.status()).sessionLog?.damaged ?? 0) > 0, { what: 'the torn record' });
 });
 
-test('every process is killed under load: the next start has every acknowledged write', async () => {
+test('has every acknowledged write at the next start after all processes are killed', async () => {
   const users = await createUsers(cluster.url, 40);
   const load = startLoad(users);
   await waitUntil(() => load.requests > 500, { what: 'the load' });
@@ -93,7 +93,7 @@ test('every process is killed under load: the next start has every acknowledged 
   }
 });
 
-test('a kill in the middle of a compaction: no request fails', () =>
+test('fails no request at a kill during a compaction', () =>
   underLoad(() =>
     killAt('compaction', async () => {
       const client = new Client(cluster.url);
@@ -103,14 +103,14 @@ test('a kill in the middle of a compaction: no request fails', () =>
     }),
   ));
 
-test('a kill in the middle of a takeover, and of the deletion of a log: no request fails', () =>
+test('fails no request at a kill during a takeover or the deletion of a log', () =>
   underLoad(async () => {
     await killAt('takeover', () => cluster.kill('n4'));
     await cluster.settled(60_000);
     await killAt('deletion', () => cluster.kill('n4'));
   }));
 
-test('every process is killed in the middle of a stop: the cluster starts again', async () => {
+test('lets the cluster start again after all processes are killed during a stop', async () => {
   const [pids, saved] = [cluster.pids(), join(cluster.runDir, 'sessions')];
   cluster.supervisor.kill('SIGTERM');
   await waitUntil(() => existsSync(saved) && readdirSync(saved).length > 0, { what: 'the save to begin' });
@@ -120,13 +120,13 @@ test('every process is killed in the middle of a stop: the cluster starts again'
   expect(await cluster.status()).toMatchObject({ lost: 0 });
 });
 
-test('a kill in the middle of a drain, and of a join: no request fails', () =>
+test('fails no request at a kill during a drain or a join', () =>
   underLoad(async () => {
     await killAt('release', () => limpet('drain', 'n2'));
     await killAt('release', () => limpet('undrain', 'n2'));
   }));
 
-test('a worker is stopped across a death and a join: no request fails', () =>
+test('fails no request when a worker is stopped across a death and a join', () =>
   underLoad(async () => {
     const stopped = await stopAtOnce(cluster, ['n1', 'n2']);
     await killAtOnce(cluster, ['n3']);
@@ -134,7 +134,7 @@ test('a worker is stopped across a death and a join: no request fails', () =>
     for (const pid of stopped) process.kill(pid, 'SIGCONT');
   }));
 
-test('after all of that: each of 2,000 idle sessions has its own value, and the logs of the dead are deleted', async () => {
+test('still has the values of 2,000 idle sessions afterwards, and no logs of dead workers', async () => {
   let right = 0;
   await forEachIdle(async (pool, at) => {
     const { body } = await pool.request({ method: 'GET', path: '/list', headers: { cookie: cookies[at] } });

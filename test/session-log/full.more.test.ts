@@ -20,7 +20,7 @@ async function startOnSmallDisk(options: SpawnedClusterOptions = {}) {
   return { cluster, fill: () => expect(() => writeFileSync(filler, Buffer.alloc(8 * 1024 ** 2))).toThrow('ENOSPC') };
 }
 
-test('sessions fill the file system of the log: changes are refused, a kill loses nothing, and log-outs make room again', async () => {
+test('refuses changes when sessions fill its file system, loses nothing at a kill, and gains room by sign-outs', async () => {
   const { cluster } = await startOnSmallDisk();
   const name = 'x'.repeat(20_000);
   const users: Client[] = [];

@@ -32,7 +32,7 @@ async function visit(client: Client, path: string, times: number, headers = agen
 }
 
 test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
-  'an app with its own sessions, %s: users stay at the process that knows them, and are everywhere',
+  'spreads the users of an app with its own sessions, and keeps each at one process: %s',
   async (path) => {
     const homes = new Set<string>();
     for (let user = 0; user < 45; user++) {
@@ -45,7 +45,7 @@ test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
   },
 );
 
-test('an app with its own sessions: what a new user asks for at once goes to one process; an answer for all gets no cookie', async () => {
+test("sends a new user's parallel requests to one process, and adds no cookie to a public response", async () => {
   for (let user = 0; user < 5; user++) {
     const client = newUser();
     const headers = { 'accept-language': 'en', 'x-slow': '1', ...agentOf(++users) };
@@ -57,7 +57,7 @@ test('an app with its own sessions: what a new user asks for at once goes to one
   expect((await newUser().get('/public')).headers['set-cookie']).toBeUndefined();
 });
 
-test('an app with its own sessions: socket.io without cookies, over two balancers: each connection at one process', async () => {
+test('keeps each socket.io connection without cookies at one process, over two balancers', async () => {
   const opened = await Promise.all(
     Array.from({ length: 20 }, () => fetchOnce(new URL('/socket.io/?EIO=4&transport=polling', cluster.url))),
   );
@@ -89,7 +89,7 @@ test("gives the cookie of an app's nodes the domain of --stickiness, and follows
   }
 });
 
-test('an app with its own sessions: a node drains, dies, starts anew: its users find another one, once, and the debug output says so', async () => {
+test('moves users once when their node drains, dies or restarts, and says so in the debug output', async () => {
   const clients = Array.from({ length: 45 }, newUser);
   const homes = new Map<Client, string>();
   const look = async (): Promise<readonly Client[]> => {
@@ -125,7 +125,7 @@ test('an app with its own sessions: a node drains, dies, starts anew: its users 
   expect(await look()).toEqual([]);
 });
 
-test('an app with its own sessions: the log says once what becomes of them, and recommends no lines that may be wrong', () => {
+test("logs once what becomes of the app's own sessions, and recommends no lines that may be wrong", () => {
   const lines = cluster
     .output()
     .split('\n')

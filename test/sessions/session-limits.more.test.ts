@@ -27,7 +27,7 @@ const written = (cluster: SpawnedCluster): string => {
     .join('\n');
 };
 
-test('session limits: a heavy session, one too large, a full node: named, refused and served as the options say', async () => {
+test('names a heavy session, refuses one that is too large, and treats a full node as the options say', async () => {
   const limits = ['--session-warn-bytes', '2k', '--session-bytes', '8k', '--node-sessions', '2'];
   const cluster = await startCluster({ nodes: 1, flags: limits });
   const [user, other, third] = [new Client(cluster.url), new Client(cluster.url), new Client(cluster.url)];

@@ -33,18 +33,18 @@ async function changeVersions(store: string): Promise<void> {
   for (const client of [old, fresh, anew]) client.close();
 }
 
-describe('schema: a version is recalled', () => {
+describe('a version with another schema', () => {
   const outcome = 'its users can start anew, and the next version has the sessions of those who only read';
 
   test.each(['buddy', 'memory', 'sealed'])(`schema: a version is rolled back, store %s: ${outcome}`, changeVersions);
 
-  test.skipIf(!hasProgram('redis-server'))(`schema: a version is rolled back, store redis: ${outcome}`, async () => {
+  test.skipIf(!hasProgram('redis-server'))(`is rolled back with Redis: ${outcome}`, async () => {
     const redis = await startRedis();
     await changeVersions(`redis://127.0.0.1:${redis.port}`);
     await redis.stop();
   });
 
-  test.skipIf(!hasProgram('memcached'))(`schema: a version is rolled back, store memcached: ${outcome}`, async () => {
+  test.skipIf(!hasProgram('memcached'))(`is rolled back with memcached: ${outcome}`, async () => {
     const memcached = await startMemcached();
     await changeVersions(`memcached://127.0.0.1:${memcached.port}`);
     await memcached.stop();
@@ -52,7 +52,7 @@ describe('schema: a version is recalled', () => {
 
   const ways = ['express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'nest-express', 'nest-fastify', 'next'];
 
-  test('schema: a version is rolled back, with every way to a session: its users are signed out, and can sign in', async () => {
+  test('a rollback signs out the users of a newer schema under every adapter, and they can sign in again', async () => {
     const cluster = await startCluster({ app: fileOf('../apps/sessions/all.mjs'), nodes: 1 });
     await operate(cluster, 'canary', 'start', fileOf('../apps/sessions/all-in-schema-2.mjs'), '--share', '100');
     const users = ways.map((way) => ({ client: new Client(cluster.url), headers: { 'x-app': way } }));

@@ -5,7 +5,7 @@ import { startCluster } from '../support/cluster.ts';
 
 const app = fileURLToPath(new URL('../apps/shared-caches.mjs', import.meta.url));
 
-test('shared caches: an answer for everybody that gives a visitor their session: kept for this one; the next ones are for everybody again', async () => {
+test('makes a public response private if it sets the session cookie, and leaves later ones public', async () => {
   const cluster = await startCluster({ app, nodes: 2 });
   for (const layer of ['limpet', 'express-session']) {
     const ask = async (user: Client, path: string) => {

@@ -5,7 +5,7 @@ import { startCluster } from '../support/cluster.ts';
 
 const app = fileURLToPath(new URL('../apps/two-cookies.mjs', import.meta.url));
 
-test('two session cookies of one name: the session that lives counts, whichever stands first and wherever it is at home', async () => {
+test('uses the live one of two session cookies with one name, whatever their order and their nodes', async () => {
   const cluster = await startCluster({ app, nodes: 2 });
   for (const layer of ['limpet', 'express-session']) {
     const ask = (path: string, cookie = '', method = 'POST') =>

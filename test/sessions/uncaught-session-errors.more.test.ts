@@ -45,18 +45,15 @@ test.each([
   ['fastify', { ended: '409 gone', function: '500', large: '500 too-large' }],
   // A function is left out, as by a JSON store.
   ['express-session', { ended: '409 gone', function: '200', large: '500 too-large' }],
-])(
-  'uncaught session errors: %s: the request is refused wherever it was thrown, and its node goes on',
-  async (framework, told) => {
-    for (const [what, expected] of Object.entries(told)) {
-      const responses = await Promise.all(places.map((where) => slip(framework, where, what)));
-      expect([what, responses]).toEqual([what, places.map(() => expected)]);
-    }
-    expect(deaths()).toEqual([]);
-  },
-);
+])('an uncaught session error fails only its request, wherever it is thrown: %s', async (framework, told) => {
+  for (const [what, expected] of Object.entries(told)) {
+    const responses = await Promise.all(places.map((where) => slip(framework, where, what)));
+    expect([what, responses]).toEqual([what, places.map(() => expected)]);
+  }
+  expect(deaths()).toEqual([]);
+});
 
-test('uncaught session errors: a session begun behind the head, a message of a socket: an answer that looks incomplete, a closed socket', async () => {
+test('an uncaught session error cuts a response whose head is sent, and closes a WebSocket', async () => {
   for (const where of ['async', 'timer', 'stream'])
     expect(await slip('plain', where, 'begun')).toMatch(/^(?:cut|500)$/);
   const user = new Client(cluster.url);
@@ -69,7 +66,7 @@ test('uncaught session errors: a session begun behind the head, a message of a s
   expect(deaths()).toEqual([]);
 });
 
-test("uncaught session errors: an error of the app's own: ends its node, as without Limpet", async () => {
+test("an uncaught error of the app's own ends its node, as without Limpet", async () => {
   const user = new Client(cluster.url);
   expect((await user.post('/own-fault', 'x')).status).toBe(502);
   await waitUntil(() => deaths().length === 1, { what: 'the node to end' });

@@ -5,7 +5,7 @@ import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 describe.skipIf(!hasProgram('memcached'))('store memcached', () => {
-  test('store memcached: a node is killed under load: nothing that was acknowledged is lost', async () => {
+  test('loses no acknowledged write when a node is killed under load', async () => {
     const servers = [await startMemcached(), await startMemcached()];
     const hosts = servers.map(({ port }) => `127.0.0.1:${port}`);
     const cluster = await startCluster({ nodes: 3, flags: ['--store', `memcached://${hosts.join(',')}`] });

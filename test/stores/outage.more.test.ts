@@ -33,7 +33,7 @@ const well = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0,
 
 describe.each(stores)('outage: store $store', ({ program, urlOf }) => {
   test.skipIf(!hasProgram(program))(
-    'the supervisor is killed, then all processes of the cluster at once: every session goes on with the next start',
+    'keeps every session when first the supervisor and then all processes are killed',
     async () => {
       const folder = temporaryFolder();
       const env = { LIMPET_STORE: await urlOf() };

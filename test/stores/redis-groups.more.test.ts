@@ -53,7 +53,7 @@ function holdProbes(): () => Promise<void> {
   };
 }
 
-describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () => {
+describe.skipIf(!hasProgram('redis-server'))('a node with several Redis servers', () => {
   const ends: (() => Promise<void>)[] = [];
   afterEach(async () => {
     for (const end of ends.splice(0).reverse()) await end();
@@ -98,7 +98,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     for (const id of ids.slice(1)) await until(() => isServed(a, id, 2), 'a session');
   };
 
-  test('cluster: writes and new ids go to the right master, and after the death of one everything is there', async () => {
+  test('sends writes and new ids to the right master of a Cluster, and loses nothing when one dies', async () => {
     const group = await startRedisCluster();
     ends.push(() => group.stop());
     await outlive(group);
@@ -112,7 +112,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     }
   };
 
-  test('cluster: a node starts when a master is dead: it serves what the others have, and the rest once there is a successor', async () => {
+  test('starts while a master of a Cluster is dead, and serves its sessions once it has a successor', async () => {
     const group = await startRedisCluster();
     ends.push(() => group.stop());
     const [a] = await openNodes(group);
@@ -142,7 +142,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     expect(await read(late, there)).toEqual({ n: 1 });
   });
 
-  test('cluster: a master stands still: its sessions are served by its successor', async () => {
+  test('serves the sessions of a stopped master of a Cluster from its successor', async () => {
     const group = await startRedisCluster();
     ends.push(() => group.stop());
     const [a] = await openNodes(group);
@@ -157,13 +157,13 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     expect(await read(late, id)).toEqual({ n: 2 });
   });
 
-  test('sentinel: the master dies: the next one is found, and everything is there', async () => {
+  test('finds the next master through Sentinel, and loses nothing', async () => {
     const group = await startRedisWithSentinels();
     ends.push(() => group.stop());
     await outlive(group);
   });
 
-  test('sentinel: no error is reported while all is calm or one hangs, and the master stays in use when all are dead', async () => {
+  test('reports no error while Sentinels are well or one hangs, and keeps the master when all are dead', async () => {
     const group = await startRedisWithSentinels(60_000);
     ends.push(() => group.stop());
     const [, , first, ...others] = group.servers;
@@ -186,7 +186,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     expect(await write(a, id, { n: 1 })).toBe('safe');
   });
 
-  test('sentinel: one hangs, and the master dies: the next one is found', async () => {
+  test('finds the next master although one Sentinel hangs', async () => {
     const group = await startRedisWithSentinels();
     ends.push(() => group.stop());
     const [a] = await openNodes(group);
@@ -202,7 +202,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     await until(async () => (await write(a, id, { n: 2 }).catch(() => null)) === 'safe', 'the successor');
   });
 
-  test('sentinel: a node starts when the master is dead: it serves once there is a successor', async () => {
+  test('starts while the master of the Sentinels is dead, and serves once it has a successor', async () => {
     const group = await startRedisWithSentinels();
     ends.push(() => group.stop());
     const [a] = await openNodes(group);

@@ -49,7 +49,7 @@ async function useSession(url: string): Promise<readonly string[]> {
 const hasMarker = async (redis: TestServer) => (await ask(redis, '-n', '1', 'KEYS', 'limpet:marker:*')) !== '';
 
 describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
-  test('ACL: the rules of the page are enough for database 1', async () => {
+  test("the manual's ACL rules are enough for database 1", async () => {
     const redis = await forTest(startRedis());
     const log = await useSession(`${await addUser(redis, ...rulesFor('a database other than 0'))}/1`);
     await until(
@@ -59,7 +59,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     expect(log).toEqual([]);
   });
 
-  test('ACL: the rules of earlier releases are enough, and the log names what they lack', async () => {
+  test('the ACL rules of earlier releases are enough, and the log names what they lack', async () => {
     const redis = await forTest(startRedis());
     const url = await addUser(redis, '-time', '-pttl');
     expect(await (await openLogged(url)).node.findSetupFault()).toBeNull();
@@ -67,7 +67,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
   });
 
   test.each(['eval', 'evalsha', 'hgetall', 'hget', 'hset', 'hdel', 'hkeys', 'exists', 'pexpireat', 'ping'])(
-    'ACL without %s: the check at the start names it',
+    'the check at the start names %s if the ACL lacks it',
     async (command) => {
       const { node } = await openLogged(await addUser(await forTest(startRedis()), `-${command}`));
       expect(await node.findSetupFault()).toMatch(new RegExp(`^NOPERM .*'${command}'`));
@@ -79,12 +79,12 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     ['--rename-command EVALSHA', '', /unknown command 'EVALSHA'/],
     ['--requirepass pw --logfile', '?cluster', /NOAUTH/],
     ['--logfile', '?cluster', /cluster support/],
-  ])('Redis with %s "" and the URL ending "%s": the check at the start says why', async (flags, query, why) => {
+  ])('the check at the start explains a Redis with %s "" and a URL that ends in "%s"', async (flags, query, why) => {
     const { node } = await openLogged(urlOf(await forTest(startRedis([...flags.split(' '), '']))) + query);
     expect(await node.findSetupFault()).toMatch(why);
   });
 
-  test("ACL: the rules of the page are enough for connect-redis' keys and for jobs, and a missing one is named", async () => {
+  test("the manual's ACL rules are enough for connect-redis' keys and for jobs, and a missing one is named", async () => {
     const redis = await forTest(startRedis());
     const url = await addUser(redis, ...rulesFor('the sessions of connect-redis'));
     const { node, log } = await openLogged(url);
@@ -100,14 +100,14 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     await expect(site.claim('reports', 1_000)).rejects.toThrow('~limpet:*');
   });
 
-  test('a master of a Cluster without ?cluster: the check at the start names the option', async () => {
+  test('the check at the start names ?cluster for a master of a Cluster', async () => {
     const group = await forTest(startRedisCluster());
     const master = await group.masterOf('limpet:apps');
     for (const url of [urlOf(master), writeClientModule(master, 'ioredis', `new library('${urlOf(master)}')`)])
       expect(await (await openLogged(url)).node.findSetupFault()).toContain('add ?cluster');
   });
 
-  test('a Sentinel: the check at the start names ?sentinel, and no command goes to a replica that it names', async () => {
+  test('the check at the start names ?sentinel for a Sentinel, and no command goes to a replica that it names', async () => {
     const master = await forTest(startRedis());
     const replica = await forTest(startRedis(['--replicaof', '127.0.0.1', String(master.port)]));
     const sentinel = await forTest(
@@ -169,7 +169,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     },
   );
 
-  test('Cluster: the rules of the page are enough, and an ioredis client with keyPrefix works', async () => {
+  test("the manual's ACL rules are enough for a Cluster, and an ioredis client with keyPrefix works", async () => {
     const options = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'];
     const redis = await forTest(startRedis([...options, '--cluster-port', String(await reservePort())]));
     await ask(redis, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
@@ -186,7 +186,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     ['pexpireat', 'url'],
     ['hget', 'url'],
     ['evalsha', 'url'],
-  ])('ACL without %s, by %s: the command is named, and nothing is written', async (command, kind) => {
+  ])('a write names %s and stores nothing if the ACL lacks that command, connected by %s', async (command, kind) => {
     const redis = await forTest(startRedis());
     const url = `${await addUser(redis, '+select', `-${command}`)}/1`;
     const { node } = await openLogged(
@@ -197,7 +197,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     expect(await ask(redis, 'INFO', 'keyspace')).toBe('# Keyspace');
   });
 
-  test('own client with keyPrefix: log out everywhere ends its sessions, and not those of another prefix', async () => {
+  test("a sign-out everywhere ends only the sessions under the client's keyPrefix", async () => {
     const redis = await forTest(startRedis());
     const { node } = await openLogged(urlOf(redis));
     const id = await begin(node, { user: 'eve' });
@@ -237,7 +237,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
       `user default off\nuser me on >p@w ${rulesFor('the user on the Sentinels').join(' ')}`,
       '&sentinelUsername=me&sentinelPassword=p%40w',
     ],
-  ])('Sentinels with %s: the master is found', async (_, line, query) => {
+  ])('the master is found through Sentinels with %s', async (_, line, query) => {
     const master = await forTest(startRedis(['--requirepass', 'pw']));
     const sentinel = await forTest(
       startServer('redis-server', (port, folder) => {
@@ -251,7 +251,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     if (query !== '') await (await openLogged(url)).logged(/sentinelPassword/);
   });
 
-  test('FLUSHDB: of another database: sessions stay; of their own: everybody is signed out', async () => {
+  test('FLUSHDB signs everybody out only if it empties the database of the sessions', async () => {
     const redis = await forTest(startRedis());
     const { node } = await openLogged(`${urlOf(redis)}/1`);
     const [id, other] = [await begin(node, { n: 1 }), await begin(node, { n: 1 })];
@@ -267,7 +267,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     ['ACL SETUSER default -client', /caching is off.*'client/],
     ['ACL SETUSER default -info', /caching is off.*'info'/],
     ['CONFIG SET tracking-table-max-keys 1', /caching is off.*tracking-table-max-keys/],
-  ])('client-side caching after %s: off, with the reason, and each read asks Redis', async (command, reason) => {
+  ])('client-side caching is off after %s, the reason is given, and each read asks Redis', async (command, reason) => {
     const redis = await forTest(startRedis());
     await ask(redis, ...command.split(' '));
     const [{ node, logged }, other] = [await openLogged(urlOf(redis)), await openLogged(urlOf(redis))];
@@ -278,7 +278,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     for (const id of ids) expect(await read(node, id)).toEqual({ n: 2 });
   });
 
-  test('client-side caching: the versions that the page names', () => {
+  test('client-side caching is used with the versions that the manual names', () => {
     const versions = ['', '6.0.20', '6.2.7', '6.2.8', '7.0.4', '7.0.5', '7.2.0', '10.0.0'];
     expect(versions.filter(hasNoLoopInScripts)).toEqual(['6.2.8', '7.0.5', '7.2.0', '10.0.0']);
   });

@@ -20,7 +20,7 @@ const filesUnder = (folder: string): readonly string[] =>
     .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'latin1'));
 
 describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
-  test('store redis: a node is killed under load, then Redis stands still: nothing is lost, requests fail at their deadline, and it heals', async () => {
+  test('loses nothing when a node is killed and Redis then stops, fails requests at their deadline, and recovers', async () => {
     useRealTimes();
     const redis = await startRedisOverTls(tlsFile('cert'), tlsFile('key'), ['--requirepass', password]);
     const env = {

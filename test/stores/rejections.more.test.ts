@@ -15,7 +15,7 @@ import { createUsers } from '../support/load/load.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
 describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
-  test('OOM and READONLY: 503 with the reason, also in the log and the status; reads go on and nothing is saved later', async () => {
+  test('OOM and READONLY give 503 with the reason, also in log and status, while reads go on and nothing is saved later', async () => {
     const redis = await forTest(startRedis());
     const cluster = await startCluster({ nodes: 1, env: { LIMPET_STORE: urlOf(redis) } });
     const [user] = await createUsers(cluster.url, 1);
@@ -39,7 +39,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
     expect(cluster.output()).not.toContain('does not answer');
   });
 
-  test('OOM: requests that ran with the rejected change fail too, as unknown if they have saved something', async () => {
+  test('OOM also fails the requests that ran with the rejected change, as unknown if they have saved something', async () => {
     const redis = await forTest(startRedis());
     const { node } = await openLogged(urlOf(redis));
     const id = await begin(node, { n: 1 });
@@ -59,7 +59,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
     expect(await read(node, id)).toEqual({ n: 2 });
   });
 
-  test('OOM with serve-from-memory: served, and written when there is room', async () => {
+  test('serve-from-memory serves through OOM, and writes when there is room', async () => {
     const redis = await forTest(startRedis(['--maxmemory', '1']));
     const { node } = await openLogged(urlOf(redis), { trouble: 'serve-from-memory', timeoutMs: 3_600_000 });
     const id = await begin(node, { n: 1 });
@@ -70,7 +70,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
   });
 
   test.each(['url', 'ioredis', 'redis'] as const)(
-    'READONLY, %s: the address leads to a new master: the write goes there',
+    'a write after READONLY goes to the new master at the same address: %s',
     async (kind) => {
       const [old, successor] = [await forTest(startRedis()), await forTest(startRedis())];
       const link = await forTest(startSlowLink(old.port, 0));
@@ -85,7 +85,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
     },
   );
 
-  test('a demoted master resyncs from one without the session: the user stays signed in, and it is written again', async () => {
+  test('a session is kept and written again if a demoted master resyncs from one without it', async () => {
     const [old, successor] = [await forTest(startRedis()), await forTest(startRedis(['--repl-diskless-sync', 'no']))];
     const { node } = await openLogged(urlOf(old));
     const id = await begin(node, { n: 1 });
@@ -101,7 +101,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
 });
 
 test.skipIf(!hasProgram('memcached'))(
-  'memcached is out of memory: rejected with the reason, and the session is unchanged',
+  'a full memcached rejects a write with the reason, and the session is unchanged',
   async () => {
     const { port } = await forTest(startMemcached(['-M', '-m', '2']));
     const { node, logged } = await openLogged(`memcached://127.0.0.1:${port}`);

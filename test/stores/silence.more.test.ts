@@ -21,34 +21,31 @@ describe.each([
   { store: 'redis', program: 'redis-server', start: () => startRedis() },
   { store: 'memcached', program: 'memcached', start: () => startMemcached() },
 ])('store $store', ({ store, program, start }) => {
-  test.skipIf(!hasProgram(program))(
-    'a connection is lost without a word, while others write: it is made anew',
-    async () => {
-      const server = await start();
-      ends.push(() => server.stop());
-      const link = await startSlowLink(server.port, 0);
-      ends.push(() => link.stop());
-      const node = await openNode(`${store}://127.0.0.1:${link.port}`, { timeoutMs: 3_000 });
-      ends.push(() => node.stop());
-      const isServed = (): Promise<boolean> =>
-        begin(node, { n: 1 }).then(
-          () => true,
-          () => false,
-        );
-      await until(isServed, 'the server to be reached');
-      const id = await begin(node, { n: 1 });
-      link.lose();
-      // New visitors go on coming, and what is written for them must not count as a sign of life.
-      expect(await isServed()).toBe(false);
-      await until(isServed, 'the new connection');
-      expect(await read(node, id)).toEqual({ n: 1 });
-      expect(await write(node, id, { n: 2 })).toBe('safe');
-    },
-  );
+  test.skipIf(!hasProgram(program))('replaces a connection that is lost silently while others write', async () => {
+    const server = await start();
+    ends.push(() => server.stop());
+    const link = await startSlowLink(server.port, 0);
+    ends.push(() => link.stop());
+    const node = await openNode(`${store}://127.0.0.1:${link.port}`, { timeoutMs: 3_000 });
+    ends.push(() => node.stop());
+    const isServed = (): Promise<boolean> =>
+      begin(node, { n: 1 }).then(
+        () => true,
+        () => false,
+      );
+    await until(isServed, 'the server to be reached');
+    const id = await begin(node, { n: 1 });
+    link.lose();
+    // New visitors go on coming, and what is written for them must not count as a sign of life.
+    expect(await isServed()).toBe(false);
+    await until(isServed, 'the new connection');
+    expect(await read(node, id)).toEqual({ n: 1 });
+    expect(await write(node, id, { n: 2 })).toBe('safe');
+  });
 });
 
 test.skipIf(!hasProgram('redis-server'))(
-  'the link to one master of a Cluster goes silent: its ended sessions are not served, and the link is replaced',
+  'replaces a silent link to one master of a Cluster, and does not serve its ended sessions',
   async () => {
     const masters = [];
     for (const slots of [

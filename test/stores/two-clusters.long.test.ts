@@ -34,7 +34,7 @@ const secretFile = (): string => {
 
 const safe = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
-describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => {
+describe.skipIf(!hasProgram('redis-server'))('two clusters on one Redis', () => {
   const ends: (() => unknown)[] = [];
   afterEach(async () => {
     for (const end of ends.splice(0).reverse()) await end();
@@ -45,7 +45,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     return startCluster({ nodes: 2, flags: ['--host', host, ...shared], env: { LIMPET_STORE: store } });
   };
 
-  test('two clusters, one of them far from Redis: users who hop between them see their own writes before the news of them', async () => {
+  test('show users who alternate between them their own writes, although one cluster hears of them late', async () => {
     const redis = await startRedis();
     ends.push(() => redis.stop());
     const link = await startSlowLink(redis.port, 30);
@@ -60,7 +60,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     expect(load.otherFailures).toBe(0);
   });
 
-  test('two clusters on a Redis Cluster of three masters: nodes of both are killed under load, then a master: nothing is lost', async () => {
+  test('lose nothing when nodes of both, and then one of three masters, are killed under load', async () => {
     const redis = await startRedisCluster();
     ends.push(() => redis.stop());
     const secret = secretFile();
@@ -92,7 +92,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     await loaded(300, () => Promise.resolve());
   });
 
-  test('an unchanged app behind round robin: parallel reads and changes of one attribute are all served', async () => {
+  test('serve all parallel reads and changes of one attribute for an unchanged app behind round robin', async () => {
     const redis = await startRedis();
     ends.push(() => redis.stop());
     const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
@@ -113,7 +113,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     }
   });
 
-  test('two clusters with different secrets on one Redis: to each of them the users of the other are strangers', async () => {
+  test("do not accept each other's users if their secrets differ", async () => {
     const redis = await startRedis();
     ends.push(() => redis.stop());
     const store = `redis://127.0.0.1:${redis.port}`;

@@ -27,7 +27,7 @@ function connectionsOf(pid: number, port: number): number {
   return new Set(sockets.map((fields) => fields[9])).size;
 }
 
-test('one of two balancers is killed: the connections it had are lost, exactly those, and no new one is refused', async () => {
+test('the kill of one of two balancers loses exactly its connections, and no new one is refused', async () => {
   const cluster = await startCluster({ balancers: 2 });
   const port = Number(new URL(cluster.url).port);
   const agent = new Agent({ keepAlive: false, maxSockets: 200 });

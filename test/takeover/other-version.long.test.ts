@@ -37,7 +37,7 @@ async function countedOn(older: SpawnedCluster, id: string): Promise<unknown> {
   return (await client.post('/api/counter')).json().count;
 }
 
-test('an older version runs: commands and starts name it and change nothing, stop ends it, its sessions go on', async () => {
+test('commands and starts name a running older version and change nothing, and a stop ends it and keeps its sessions', async () => {
   const { older, id } = await startOlder();
   for (const args of [['status'], ['kill', 'n1'], startArgs]) {
     expect(await limpetIn(older, ...args)).toMatchObject({ code: 1, output: expect.stringMatching(names) });
@@ -48,7 +48,7 @@ test('an older version runs: commands and starts name it and change nothing, sto
   expect(await countedOn(older, id)).toBe(2);
 });
 
-test('processes of an older version without their supervisor: a start names them and leaves them, stop ends them, their sessions go on', async () => {
+test('a start names the orphans of an older version and leaves them, and a stop ends them and keeps their sessions', async () => {
   const { older, id } = await startOlder();
   await killSupervisor(older);
   const left = 'limpet start` of version 0.0.9 takes them over';
@@ -62,7 +62,7 @@ test('processes of an older version without their supervisor: a start names them
   expect(await countedOn(older, id)).toBe(2);
 });
 
-test('a version that was installed under a running cluster: its processes say so and do not start', async () => {
+test('processes of an incompatible version that was installed under a running cluster say so and do not start', async () => {
   // Only the supervisor is of the older one: the flag is its own.
   const cluster = await startCluster({
     nodes: 1,
@@ -73,7 +73,7 @@ test('a version that was installed under a running cluster: its processes say so
   expect(cluster.output()).toContain(`limpet ${release.version} was installed under a running cluster of limpet 0.0.9`);
 });
 
-test('an older version with the same contract: every process is replaced by itself under load, and no request fails', async () => {
+test('replaces the processes of an older version with the same contract one by one under load, and fails no request', async () => {
   const older = await startCluster({ nodes: 3, env: { NODE_OPTIONS: asOlder(release.contract) } });
   const behind = 'warning: the cluster runs Limpet 0.0.9, and this command runs Limpet';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 0, output: expect.stringContaining(behind) });

@@ -14,7 +14,7 @@ test.each([
   ['without', []],
   ['with', ['--session-sync', '1s']],
 ])(
-  'the run directory is deleted %s the session log: commands find the cluster, dead nodes come back, a stop keeps the sessions',
+  'commands, restarts of dead nodes and a saving stop work after the run directory is deleted %s the session log',
   async (_, flags) => {
     const cluster = await startCluster({ nodes: 2, flags });
     const { runDir } = cluster;
@@ -49,7 +49,7 @@ test.each([
   },
 );
 
-test('the run directory is deleted and the supervisor gone: limpet stop ends what is left', async () => {
+test('limpet stop ends what is left when the run directory and the supervisor are both gone', async () => {
   const cluster = await startCluster({ nodes: 2 });
   cluster.supervisor.kill('SIGKILL');
   await waitUntil(() => cluster.supervisor.signalCode === 'SIGKILL', { what: 'the end of the supervisor' });

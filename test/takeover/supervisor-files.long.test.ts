@@ -19,8 +19,8 @@ async function failedStart(cluster: SpawnedCluster, flags: readonly string[] = [
   return started.output();
 }
 
-describe('what lies in the run directory', () => {
-  test('the view file is damaged: set aside, the views of the workers serve; then every file but the keys is gone', async () => {
+describe('a new supervisor', () => {
+  test("sets a damaged view file aside and uses the workers' views, also if only the keys are left", async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     const before = await pidsOf(first);
@@ -47,7 +47,7 @@ describe('what lies in the run directory', () => {
     expect([...first.pids(), ...second.pids(), ...third.pids()]).toEqual([]);
   });
 
-  test('a view was published that the disk did not take: the start learns it from the workers', async () => {
+  test('learns a view from the workers that never reached the disk', async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     await first.settled();
@@ -71,7 +71,7 @@ describe('what lies in the run directory', () => {
     await checkAll(users);
   });
 
-  test('the machine was restarted: pids and start times of that table mean nothing, nobody is touched', async () => {
+  test('touches no process by the pids from before a reboot', async () => {
     const first = await startCluster({ nodes: 2 });
     const stranger = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'ignore' });
     try {
@@ -99,7 +99,7 @@ describe('what lies in the run directory', () => {
 });
 
 describe('a start that must not harm what runs', () => {
-  test('two starts at once: one takes over, the other is refused', async () => {
+  test('is refused if another start takes over at the same moment', async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     await killSupervisor(first);
@@ -112,7 +112,7 @@ describe('a start that must not harm what runs', () => {
     await checkAll(users);
   });
 
-  test('other secrets, the keys gone, the admin port taken: refused with the reason, everybody serves on', async () => {
+  test('is refused with the reason for other secrets, missing keys or a taken admin port, and the cluster serves on', async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 20);
     const before = await pidsOf(first);
@@ -141,7 +141,7 @@ describe('a start that must not harm what runs', () => {
     await checkAll(users);
   });
 
-  test('other options: taken over all the same, each difference is named with both values and what to do', async () => {
+  test('takes over despite other options, and names each difference with both values and a remedy', async () => {
     useRealTimes();
     const first = await startCluster({ balancers: 2 });
     const users = await createUsers(first.url, 20);

@@ -32,8 +32,8 @@ function reopened(client: Client): Client {
   return fresh;
 }
 
-describe('the supervisor is killed in the middle', () => {
-  test('after it had written a view and before anybody saw it: everybody gets that view first, then the new ones', async () => {
+describe('the successor of a killed supervisor', () => {
+  test('first publishes a view that was written and never sent', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 40);
     const before = await first.settled();
@@ -58,7 +58,7 @@ describe('the supervisor is killed in the middle', () => {
     await checkAll(users);
   });
 
-  test('while it starts the cluster: the next start has it, nobody is left over', async () => {
+  test('takes over a cluster that was still starting, and leaves no stray process', async () => {
     const folder = temporaryFolder();
     const first = await startCluster({ folder, waitReady: false });
     await waitUntil(() => first.pids().length > 2, { what: 'some processes' });
@@ -70,7 +70,7 @@ describe('the supervisor is killed in the middle', () => {
     await waitUntil(() => [...first.pids(), ...second.pids()].length === 0, { what: 'every process to end' });
   });
 
-  test('while a node starts: that very process joins when it is ready', async () => {
+  test('lets a worker that was starting join when it is ready', async () => {
     const hold = join(temporaryFolder(), 'hold');
     const env = { HOLD_FILE: hold };
     const first = await startCluster({ env });
@@ -90,7 +90,7 @@ describe('the supervisor is killed in the middle', () => {
     await checkAll(users);
   });
 
-  test('while a node joins with 3,000 sessions: the join goes on, nothing is lost', async () => {
+  test('completes a join with 3,000 sessions, and loses nothing', async () => {
     const hold = join(temporaryFolder(), 'hold');
     const env = { HOLD_FILE: hold };
     const first = await startCluster({ env });
@@ -112,8 +112,8 @@ describe('the supervisor is killed in the middle', () => {
   });
 });
 
-describe('who comes back', () => {
-  test('a worker that stands still: killed for hanging, replaced, nothing lost; the others are not waited for', async () => {
+describe('a takeover', () => {
+  test('replaces a stopped worker without delaying the others, and loses nothing', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 40);
     const before = await first.settled();
@@ -128,7 +128,7 @@ describe('who comes back', () => {
     await checkAll(users);
   });
 
-  test('all workers stand still: it is the machine, nobody is killed, and when they go on everybody serves', async () => {
+  test('kills nobody if all workers are stopped, and all serve when they continue', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 20);
     const before = await pidsOf(first);
@@ -142,7 +142,7 @@ describe('who comes back', () => {
     await checkAll(users);
   });
 
-  test('one dies and two stand still: the takeover does not kill them', async () => {
+  test('does not kill two stopped workers when the third has died', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 60);
     const before = await first.settled();
@@ -159,7 +159,7 @@ describe('who comes back', () => {
     await checkAll(users);
   });
 
-  test('no balancer is left: the port is bound anew', async () => {
+  test('binds the port again if no balancer is left', async () => {
     const first = await startCluster({ balancers: 2 });
     const users = await createUsers(first.url, 5);
     const { balancers } = await first.settled();
@@ -179,7 +179,7 @@ describe('who comes back', () => {
 });
 
 describe('without a supervisor', () => {
-  test('a primary dies: its users wait until their deadline, then 503 not-executed; the next start fails over', async () => {
+  test('the users of a dead primary get 503 not-executed at their deadline, and the next start fails over', async () => {
     const first = await startCluster({ flags: ['--deadline', '2s'] });
     const users = await createUsers(first.url, 60);
     const where = await Promise.all(users.map(async ({ client }) => (await client.get('/api/me')).json().node));
@@ -232,14 +232,14 @@ describe('without a supervisor', () => {
     expect(logs.match(/got \/without-/g)).toHaveLength(200);
   });
 
-  test('nobody starts it again: after the time that was given everybody ends, and the port is free', async () => {
+  test('all processes end after the orphan timeout, and the port is free', async () => {
     const first = await startCluster({ flags: ['--orphan-timeout', '1s'], balancers: 2 });
     await killSupervisor(first);
     await waitUntil(() => first.pids().length === 0, { what: 'the end of the orphans' });
     await expect(fetch(first.url)).rejects.toMatchObject({ cause: { code: 'ECONNREFUSED' } });
   });
 
-  test('taken over twice, then killed again: stop ends everybody, the holder of the port included', async () => {
+  test('a stop ends all processes and the port holder, also after two takeovers', async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 10);
     await killSupervisor(first);

@@ -12,7 +12,7 @@ import { hangMs, statusEveryMs, waitUntil } from '../support/wait-until.ts';
 const modesOf = async (cluster: SpawnedCluster) =>
   (await cluster.status()).nodes.map(({ id, mode }) => `${id} ${mode}`);
 
-test('supervisor killed after a drain and a scale: what was wished goes on, and can be taken back', async () => {
+test('the next supervisor keeps a drain and a scale, and can undo them', async () => {
   const first = await startCluster();
   const users = await createUsers(first.url, 30);
   await operate(first, 'scale', '5');
@@ -28,7 +28,7 @@ test('supervisor killed after a drain and a scale: what was wished goes on, and 
   await checkAll(users);
 });
 
-test('supervisor killed in the middle of a drain with 3,000 sessions: it is finished, nothing is lost', async () => {
+test('the next supervisor finishes a drain with 3,000 sessions, and loses nothing', async () => {
   const first = await startCluster();
   const users = await createUsers(first.url, 3_000);
   // The drain cannot end while these take over no sessions. One stopped worker alone would be killed as hung.
@@ -50,7 +50,7 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
   for (let from = 0; from < users.length; from += 100) await checkAll(users.slice(from, from + 100));
 });
 
-test('supervisor killed in the middle of a rolling restart under load: it is finished by the next one', async () => {
+test('the next supervisor finishes a rolling restart under load', async () => {
   const first = await startCluster();
   const load = startLoad(await createUsers(first.url, 40));
   const before = await pidsOf(first);

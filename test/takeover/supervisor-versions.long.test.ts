@@ -9,7 +9,7 @@ import { eventOf, killSupervisor, startAgain } from '../support/takeover.ts';
 import { countOf, versionsSeen } from '../support/versions.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('supervisor killed while the nodes of a replaced version end: nobody goes back to it, and the next version can come', async () => {
+test('the next supervisor sends nobody back to a replaced version whose nodes are ending, and takes the next deploy', async () => {
   const first = await startCluster({ nodes: 2, flags: ['--drain-time', '8s'] });
   const users = await createUsers(first.url, 40);
   const url = new URL('/echo', first.url).href.replace(/^http/, 'ws');

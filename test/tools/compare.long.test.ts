@@ -29,7 +29,7 @@ async function compare(rows: string, ...flags: readonly string[]) {
   return { code, row: (name: string) => shown.find((one) => one.name === name) };
 }
 
-test('compare: an app of the user under three stores and two kills each: buddy loses nothing, memory what it must, and the report says so', async () => {
+test('limpet compare kills twice under each of three stores, and reports no loss for buddy and the expected loss for memory', async () => {
   const file = join(temporaryFolder(), 'compare.md');
   const paths = ['--path', '/', '--path', '/api/counter'];
   const rows = 'no session,memory,buddy';
@@ -53,7 +53,7 @@ test('compare: an app of the user under three stores and two kills each: buddy l
 });
 
 describe.skipIf(!hasProgram('nginx') || !hasProgram('redis-server'))('compare with nginx', () => {
-  test('compare: nginx and express-session: connect-redis keeps every session, the MemoryStore loses those of the nodes killed', async () => {
+  test('finds that connect-redis keeps every session, and the MemoryStore loses those of killed nodes', async () => {
     const { code, row } = await compare('nginx + MemoryStore,nginx + connect-redis', '--seconds', '20');
     expect(code).toBe(0);
     expect(row('nginx + connect-redis')?.killed).toMatchObject({
@@ -68,7 +68,7 @@ describe.skipIf(!hasProgram('nginx') || !hasProgram('redis-server'))('compare wi
   });
 });
 
-test('compare: wrong flags: all are named before anything starts, exit code 2', async () => {
+test('limpet compare names all wrong flags before it starts anything, and exits with 2', async () => {
   const flags = ['--kills', 'many', '--only', 'budy', '--path', 'x', '--report', 'no/such/folder.md'];
   const { code, stderr } = await runLimpet(['compare', ...flags]);
   expect(code).toBe(2);

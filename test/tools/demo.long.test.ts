@@ -27,7 +27,7 @@ const post = (
 ): Promise<TestResponse> =>
   client.post(path, JSON.stringify(body), { headers: { 'content-type': 'application/json', ...headers } });
 
-test('demo: signed in, overview from the ledger, the node is killed: the next answer is warm, on another node, the same balance', async () => {
+test('the demo serves the cached overview with the same balance from another node after a kill', async () => {
   await cluster.settled();
   const client = new Client(cluster.url);
   expect((await post(client, '/api/sign-in', { account: 'user one' })).status).toBe(200);
@@ -46,7 +46,7 @@ test('demo: signed in, overview from the ledger, the node is killed: the next an
   client.close();
 });
 
-test('demo: a transfer is repeated with the same Idempotency-Key after a kill: made once', async () => {
+test('the demo makes a transfer once if it is repeated with its Idempotency-Key after a kill', async () => {
   await cluster.settled();
   const client = new Client(cluster.url);
   await post(client, '/api/sign-in', { account: 'user two' });

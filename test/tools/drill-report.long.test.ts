@@ -3,7 +3,7 @@ import { counterApp } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { drill, noLoss } from '../support/drill.ts';
 
-test('drill: four kills under an app of the user: nothing is lost, and the report says on how many kills that rests', async () => {
+test("a drill of a user's app loses nothing in four kills, and reports how many kills it has made", async () => {
   const app = [counterApp, '--path', '/', '--path', '/api/counter'];
   const { code, report, markdown } = await drill(
     ...app,
@@ -34,7 +34,7 @@ test('drill: four kills under an app of the user: nothing is lost, and the repor
   );
 });
 
-test('drill: sessions without a buddy: it finds every loss and fails', async () => {
+test('a drill finds every loss and fails if sessions have no buddy', async () => {
   const { code, report } = await drill('--store', 'memory', '--kills', '2', '--sessions', '40', '--only', 'kill');
   expect(code).toBe(1);
   expect(report.passed).toBe(false);
@@ -42,7 +42,7 @@ test('drill: sessions without a buddy: it finds every loss and fails', async () 
   expect(report.doubledEffects).toBe(0);
 });
 
-test('drill: wrong flags: all are named, exit code 2', async () => {
+test('a drill names all wrong flags, and exits with 2', async () => {
   const { code, stderr } = await runLimpet(['drill', '--kills', 'many', '--only', 'kil', '--path', 'x'], {});
   expect(code).toBe(2);
   const { code: idleCode, stderr: idle } = await runLimpet(['drill', '--idle', '1m'], {});

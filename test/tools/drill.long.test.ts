@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { drill, noLoss } from '../support/drill.ts';
 
-test('drill: a request that fills the heap of its worker: nothing is lost, and the death is told by its cause', async () => {
+test("a drill loses nothing when a request fills its worker's heap, and names that cause", async () => {
   const { code, report } = await drill('--kills', '2', '--sessions', '40', '--only', 'memory', '--seed', '5');
   expect(report).toMatchObject(noLoss);
   expect(code).toBe(0);

@@ -50,7 +50,7 @@ describe('placement', () => {
     },
   );
 
-  test('jump hash: keys and buckets of the published program: its results', () => {
+  test('the jump hash gives the results of the published program', () => {
     const hash = (low: number) => ({ high: 0, low });
     expect(jumpHash(hash(1), 1)).toBe(0);
     expect(jumpHash(hash(42), 57)).toBe(43);
@@ -58,7 +58,7 @@ describe('placement', () => {
     expect(jumpHash(hash(256), 1_024)).toBe(520);
   });
 
-  test('the fullest of several bins: what counting all cases gives', () => {
+  test('the estimate of the fullest bin is close to a count of all cases', () => {
     // Four balls in two bins: 2, 3 or 4 in the fuller one, in 6, 8 and 2 of 16 cases. Taken for independent, it is a little more.
     const exact = (6 * 2 + 8 * 3 + 2 * 4) / 16;
     expect(expectMost(4, 2)).toBeGreaterThan(exact - 0.3);
@@ -66,7 +66,7 @@ describe('placement', () => {
     expect(expectMost(1_000_000, 1)).toBe(1_000_000);
   });
 
-  test('npm run simulate: a small run: writes the page and its chart; a wrong option is told', async () => {
+  test('npm run simulate writes its page and chart, and names a wrong option', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'limpet-simulate-'));
     const run = (...options: string[]) =>
       promisify(execFile)(process.execPath, ['--import', 'tsx', 'scripts/simulate.ts', ...options], { cwd: root });

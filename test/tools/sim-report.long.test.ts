@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true }));
 
-test('simulation: sixteen seeds in two jobs: no invariant is broken, and the report says what was done', async () => {
+test('the simulator breaks no invariant in sixteen seeds with two jobs, and reports what it has done', async () => {
   const report = join(folder, 'report.json');
   const { code, out } = await sim('--seeds', '16', '--jobs', '2', '--report', report);
   expect(out).toContain(' 0 failed');
@@ -24,7 +24,7 @@ test('simulation: sixteen seeds in two jobs: no invariant is broken, and the rep
   expect(told.counts['workers killed']).toBeGreaterThan(10);
 });
 
-test('simulation: options that it does not know: refused', async () => {
+test('the simulator refuses unknown options', async () => {
   expect((await sim('--seed', 'x')).code).toBe(2);
   expect((await sim('--faster')).out).toContain('unknown option --faster');
 });

@@ -8,7 +8,7 @@ const tour = (env: { readonly [name: string]: string }) =>
     timeoutMs: 240_000,
   });
 
-test('tour: into a pipe: six chapters of plain text, every claim holds, exit 0', async () => {
+test('the tour writes six chapters of plain text into a pipe, confirms every claim, and exits with 0', async () => {
   const { code, stdout, stderr } = await tour({});
   expect([code, stderr], stdout).toEqual([0, '']);
   expect(stdout).not.toContain('\x1b');
@@ -18,7 +18,7 @@ test('tour: into a pipe: six chapters of plain text, every claim holds, exit 0',
   for (const line of stdout.split('\n')) expect(line.length, line).toBeLessThanOrEqual(110);
 });
 
-test('tour: sessions that die with their node: the claims do not hold, and it says so, exit 1', async () => {
+test('the tour says that its claims fail, and exits with 1, if sessions die with their node', async () => {
   const { code, stdout } = await tour({ LIMPET_STORE: 'memory' });
   expect(code).toBe(1);
   expect(stdout).toContain('✗ NOT SO');

@@ -114,7 +114,7 @@ async function allocationsOf(user: 'session' | 'anonymous' | 'external', lane: L
 }
 
 test.each(['session', 'anonymous', 'external'] as const)(
-  'fast lane, %s: a request makes no string, closure, promise or set',
+  'a request in the fast lane allocates no string, closure, promise or set: %s',
   async (user) => {
     const { buffers, ...others } = await allocationsOf(user, 'auto');
     // Each read from the client has a buffer, so the count covers all requests.
@@ -123,7 +123,7 @@ test.each(['session', 'anonymous', 'external'] as const)(
   },
 );
 
-test('careful lane: the same count finds strings, closures and promises', async () => {
+test('the same count finds strings, closures and promises in the careful lane', async () => {
   const { strings, closures, promises } = await allocationsOf('session', 'careful');
   expect(Math.min(strings ?? 0, closures ?? 0, promises ?? 0)).toBeGreaterThan(0.5);
 });

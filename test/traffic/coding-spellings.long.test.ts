@@ -20,7 +20,7 @@ const sets = [
 ] as const;
 
 describe.each(segmentations)('%s', (_, cut) => {
-  test.each(sets)('every spelling of %s: refused, or read as the strict reader reads it', async (_, spellings) => {
+  test.each(sets)('refuses every spelling of %s, or reads it as the strict reader does', async (_, spellings) => {
     const messages = spelledMessages(spellings).filter(
       ([, text], at) => at % stride === 0 || cut(text).length === 1 || readRequests(text).rest !== 'invalid',
     );

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => endClusters());
 
-test('2,000 connections held without use: the idle ones stay, all others are cut off, and nobody else notices', async () => {
+test('keeps the idle ones of 2,000 held connections, cuts all others, and disturbs no other user', async () => {
   const port = Number(new URL(cluster.url).port);
   const client = new Client(cluster.url);
   await client.post('/api/counter');

@@ -23,7 +23,7 @@ afterAll(async () => {
 const since = (from: number): number => performance.now() - from;
 const passed = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-test.concurrent('tunnels: a hundred idle for longer than any limit of a connection: each goes on', async () => {
+test.concurrent('keeps a hundred tunnels that are idle for longer than any limit of a connection', async () => {
   const { headTimeMs, firstByteMs, writeStallMs } = clientLimitsDefault;
   const idleMs = Math.max(clientIdleMs, tunnelHalfClosedMs, headTimeMs, firstByteMs, writeStallMs) + 10_000;
   const tunnels = await Promise.all(Array.from({ length: 100 }, () => openOne()));
@@ -39,7 +39,7 @@ test.concurrent('tunnels: a hundred idle for longer than any limit of a connecti
 });
 
 test.concurrent.each(['client', 'worker'] as const)(
-  'tunnel: the %s has ended its half: the other may speak as long as it likes, and is closed after a silence',
+  'keeps a tunnel that the %s has half-closed while the other side sends, and closes it after a silence',
   async (first) => {
     const { client, worker } = await openOne();
     const [one, other] = first === 'client' ? [client, worker] : [worker, client];
@@ -72,7 +72,7 @@ function openOne(): ReturnType<typeof openTunnel> {
 /** Balancers in front keep idle connections for 60 s, and send on them as long as they do. */
 const keptIdleMs = 65_000;
 
-test.concurrent('connections idle for 65 s, then used: 100 answers of 100', async () => {
+test.concurrent('serves all of 100 connections after they were idle for 65 s', async () => {
   const port = Number(new URL(cluster.url).port);
   const clients = Array.from({ length: 100 }, () => {
     const client = { socket: connect(port, '127.0.0.1'), text: '', isClosed: false };

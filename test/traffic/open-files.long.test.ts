@@ -52,12 +52,12 @@ async function open(
   return { sockets, lines };
 }
 
-test('open files: fewer than --connections needs: the start says how many are taken, and by which limit', () => {
+test('says at the start how many connections fit, and by which limit, if there are too few file descriptors', () => {
   const said = cluster.events.filter(({ event }) => event === 'warning').map(({ message }) => message);
   expect(said).toEqual([expect.stringMatching(/takes 136 connections .*--connections.* 400 files .*ulimit -n/)]);
 });
 
-test('open files: an app has opened all it may for two seconds: its node lives, and its sessions are there', async () => {
+test('keeps the node and the sessions of an app that uses up its file descriptors for two seconds', async () => {
   const client = new Client(cluster.url);
   expect((await client.get('/count')).body).toBe('1');
   expect(Number((await client.get('/files')).body)).toBeGreaterThan(100);
@@ -67,7 +67,7 @@ test('open files: an app has opened all it may for two seconds: its node lives, 
   client.close();
 });
 
-test('open files: more clients than fit: as many as fit are served, the others told so; the balancer lives', async () => {
+test('serves as many clients as there are descriptors for, refuses the others, and keeps the balancer alive', async () => {
   const { lines } = await open(220, '/');
   await waitUntil(() => lines.length === 220);
   const served = lines.filter((line) => line.endsWith(' 200 OK')).length;
@@ -80,18 +80,15 @@ const upgrade =
 test.each([
   ['an event stream', '/events', '', 'HTTP/1.1 200 OK'],
   ['a WebSocket', '/accepted', upgrade, 'HTTP/1.1 101 Switching Protocols'],
-])(
-  'open files: each of the announced connections can have %s, and one more is refused',
-  async (_, path, headers, line) => {
-    const { lines } = await open(136, path, headers);
-    await waitUntil(() => lines.length === 136);
-    expect(new Set(lines)).toEqual(new Set([line]));
-    await waitUntil(() => cluster.output().includes('nearly used up'));
-    expect([(await fetchOnce(cluster.url)).status, deaths()]).toEqual([503, []]);
-  },
-);
+])('each of the announced connections can have %s, and one more is refused', async (_, path, headers, line) => {
+  const { lines } = await open(136, path, headers);
+  await waitUntil(() => lines.length === 136);
+  expect(new Set(lines)).toEqual(new Set([line]));
+  await waitUntil(() => cluster.output().includes('nearly used up'));
+  expect([(await fetchOnce(cluster.url)).status, deaths()]).toEqual([503, []]);
+});
 
-test('WebSockets that the app refuses, with an answer that is never whole: their connections come free when the clients leave', async () => {
+test('frees the connections of WebSockets with an unfinished refusal when their clients leave', async () => {
   const { lines } = await open(136, '/short', upgrade);
   await waitUntil(() => lines.length === 136);
   expect(lines.filter((line) => line !== 'HTTP/1.1 401 Unauthorized')).toEqual([]);
@@ -101,7 +98,7 @@ test('WebSockets that the app refuses, with an answer that is never whole: their
   expect(new Set(streams.lines)).toEqual(new Set(['HTTP/1.1 200 OK']));
 });
 
-test('answers shorter than their Content-Length, more than there are connections to nodes: each is refused, and a page is served', async () => {
+test('refuses more truncated responses than there are connections to nodes, and still serves a page', async () => {
   // More clients than fit are refused, and ask again.
   const ask = async () => {
     const response = await fetchOnce(new URL('/short', cluster.url), { method: 'POST' });

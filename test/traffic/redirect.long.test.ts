@@ -17,7 +17,7 @@ async function replaceBalancer(cluster: SpawnedCluster): Promise<void> {
   await waitUntil(isNew, { what: 'a new balancer' });
 }
 
-test('redirect: another port, same host; it outlives balancers and the supervisor, as the other port does', async () => {
+test('the redirect port leads to the same host, and outlives balancers and the supervisor', async () => {
   const cluster = await startCluster({ nodes: 1, flags });
   const url = redirectOf(cluster);
   const ask = () => fetch(`${url}/a?b=1`, { redirect: 'manual', headers: { connection: 'close' } });

@@ -3,14 +3,14 @@ import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { drain, openStream, upload } from '../support/streams.ts';
 
-test('large bodies: 200 MB up and 200 MB down arrive whole', async () => {
+test('delivers an upload and a download of 200 MB whole', async () => {
   const cluster = await startCluster({ nodes: 1 });
   const at = (path: string): URL => new URL(path, cluster.url);
   expect(await upload(at('/upload'), 200)).toEqual({ bytes: 200 * 2 ** 20 });
   expect(await drain(await openStream(at('/stream?mb=200')))).toBe(200 * 2 ** 20);
 });
 
-test('long poll: 30 s of silence, then a write: answered and kept', async () => {
+test('responds to a long poll after 30 s of silence, and keeps its write', async () => {
   const cluster = await startCluster({ nodes: 1 });
   const client = new Client(cluster.url);
   await client.post('/api/counter');

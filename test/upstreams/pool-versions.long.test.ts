@@ -67,7 +67,7 @@ test.each([
   ['an inserted cookie', 'insert'],
   ['a learnt cookie', 'learn;cookie=SID'],
 ])(
-  'a canary in a pool, by %s: 1,000 users, an upstream of it is killed, its share is taken away: who sees it stays; recall: nobody does',
+  'a canary in a pool keeps its users by %s through a kill and the loss of its share, until it is recalled',
   async (_, stickiness) => {
     const { cluster, share } = await serve(stickiness);
     const way = keptConnections(new Agent({ keepAlive: true, maxSockets: 32 }));
@@ -110,7 +110,7 @@ test.each([
   },
 );
 
-test('a link to a version of a pool, and to one upstream: it takes one browser there, and home; nobody else', async () => {
+test('a link takes only its own browser to a version or an upstream of a pool, and back', async () => {
   const { cluster, share } = await serve('insert');
   await share(0);
   const [tester, other] = [new Client(cluster.url), new Client(cluster.url)];

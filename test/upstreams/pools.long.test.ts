@@ -33,7 +33,7 @@ async function run(name: string): Promise<string> {
   return `${name}=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('a cluster without an app: both balancers and the supervisor are killed: nobody loses a session of the programs', async () => {
+test("a cluster without an app loses no upstream's session when both balancers and the supervisor are killed", async () => {
   const options = {
     upstreams: [await run('n1'), await run('n2')],
     balancers: 2,

@@ -47,7 +47,7 @@ async function look(cluster: SpawnedCluster): Promise<string> {
 const until = (cluster: SpawnedCluster, wanted: string) =>
   waitUntil(async () => (await look(cluster)) === wanted, { what: wanted });
 
-test('an upstream dies and comes back: its users go elsewhere without an error and stay there; status, metrics and log tell it', async () => {
+test('moves the users of a dead upstream for good without an error, and reports it in status, metrics and log', async () => {
   const flags = ['--health-check', '/;every=200ms', '--slow-start', '0'];
   const cluster = await startCluster({ upstreams: await startPrograms(), flags });
   const visitors = Array.from({ length: 26 }, () => new Visitor(cluster));
@@ -68,7 +68,7 @@ test('an upstream dies and comes back: its users go elsewhere without an error a
   expect(changes).toEqual(['down', 'up']);
 });
 
-test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the next one goes on with it; the time is over: all are moved', async () => {
+test('a drain keeps present users and takes no new ones, outlives the supervisor, and moves all when its time is over', async () => {
   const upstreams = await startPrograms();
   const cluster = await startCluster({ upstreams });
   const visitors = Array.from({ length: 26 }, () => new Visitor(cluster));
@@ -99,7 +99,7 @@ test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the
   expect(await look(last)).toBe('n1 up serve, n2 up serve');
 });
 
-test('limpet weight, with a checked Unix socket and affinity by hash: requests follow the new weight', async () => {
+test('requests follow limpet weight, with a checked Unix socket and affinity by hash', async () => {
   programs.push(await new TestUpstream('web').onSocket(), await new TestUpstream('n2').listen());
   const upstreams = programs.map(({ plan }) => `${plan.name}=${plan.url}`);
   const cluster = await startCluster({ upstreams, flags: ['--health-check', '/', '--stickiness', 'hash;of=path'] });

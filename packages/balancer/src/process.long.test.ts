@@ -30,7 +30,7 @@ async function startProcess(handler?: WorkerHandler): ReturnType<typeof spawnBal
 
 /** Memory of a process in MB. */
 describe('balancer process', () => {
-  test('start, serve, stop: announces itself, answers, finishes what runs and exits 0', async () => {
+  test('announces itself, serves, finishes running requests at a stop, and exits with 0', async () => {
     let finish = () => {};
     const { port, child } = await startProcess((request, response) => {
       if (request.url === '/slow') finish = () => response.end('done');
@@ -61,7 +61,7 @@ describe('balancer process', () => {
     expect(code).toBe(0);
   });
 
-  test('worker killed with SIGKILL under load: no GET fails', async () => {
+  test('fails no GET when a worker is killed under load', async () => {
     const { port } = await startProcess((_, response) => void response.end('n2'));
     // n1 becomes a process of its own, in the place of the one in this process.
     cluster.worker(n1).die();
@@ -90,7 +90,7 @@ describe('balancer process', () => {
     expect([...responses.keys()].sort()).toEqual(['200 n1', '200 n2']);
   });
 
-  test('200 MB up and 200 MB down: neither sender is ever far ahead of its slow reader', async () => {
+  test('lets neither sender of 200 MB get far ahead of its slow reader', async () => {
     const total = 200 * 1024 * 1024;
     const chunk = Buffer.alloc(256 * 1024, 1);
     let [sent, ahead] = [0, 0];
@@ -121,7 +121,7 @@ describe('balancer process', () => {
     expect(ahead).toBeLessThan(total / 4);
   });
 
-  test('supervisor gone: goes on with the last view, says hello with it when it is back', async () => {
+  test('serves by its last view without a supervisor, and reports that view to the next one', async () => {
     const { port } = await startProcess();
     await cluster.restartControl();
     expect((await raw(port, get('/'))).body).toBe('ok');
@@ -131,7 +131,7 @@ describe('balancer process', () => {
     await cluster.until('ready', 2);
   });
 
-  test('a supervisor with other keys: refused, nothing it says is taken; the right one is found again', async () => {
+  test('refuses a supervisor with other keys, and finds the right one again', async () => {
     const { port } = await startProcess();
     await cluster.restartControl(new Uint8Array(16).fill(9));
     await cluster.until('proof');
@@ -144,7 +144,7 @@ describe('balancer process', () => {
     await cluster.until('ready', 2);
   });
 
-  test('told to start another one: it serves on the same port, and lives on when its parent is gone', async () => {
+  test('starts another balancer that serves on the same port and outlives it', async () => {
     const { port, child } = await startProcess();
     const run = { role: 'balancer', name: 'b2', incarnation: 1, sockets: cluster.folder };
     const env = { ...process.env, LIMPET_RUN: JSON.stringify(run) } as { readonly [name: string]: string };
@@ -167,7 +167,7 @@ describe('balancer process', () => {
     process.kill(Number(spawned?.kind === 'spawned' && spawned.pid), 'SIGKILL');
   });
 
-  test('the program to start does not exist: said, with the reason', async () => {
+  test('reports why it cannot start a program that does not exist', async () => {
     await startProcess();
     const program = { file: '/nowhere/node', argv: [], cwd: cluster.folder, env: {}, log: `${cluster.folder}/b2.log` };
     cluster.tell({ kind: 'spawn', sequence: 8, program });

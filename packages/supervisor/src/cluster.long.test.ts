@@ -62,7 +62,7 @@ const pidsOf = (cluster: Cluster): readonly number[] =>
 const kinds = (kind: ClusterEvent['kind']) => events.filter((event) => event.kind === kind);
 
 describe('cluster', () => {
-  test('start, kill, return, stop: every figure is known, nothing is left', async () => {
+  test('reports every figure of a start, a kill, a return and a stop, and leaves nothing behind', async () => {
     const cluster = await start();
     expect(await text(cluster.url)).toMatch(/^n\d 1 1$/);
     const report = await cluster.kill('n2', 'SIGKILL');
@@ -89,7 +89,7 @@ describe('cluster', () => {
     ]);
   });
 
-  test('restart in the same run directory: same key, next term', async () => {
+  test('keeps its key and takes the next term when it restarts in the same run directory', async () => {
     await (await start()).stop();
     const key = readFileSync(join(folder, 'keys'), 'utf8');
     const cluster = await start();
@@ -97,7 +97,7 @@ describe('cluster', () => {
     expect(readFileSync(join(folder, 'keys'), 'utf8')).toBe(key);
   });
 
-  test('working directory of 200 characters with a space and an umlaut: the same', async () => {
+  test('works in a folder of 200 characters with a space and an umlaut', async () => {
     const runDir = join(folder, `d\u00fc sen ${'x'.repeat(90)}`, 'y'.repeat(100), '.limpet');
     mkdirSync(runDir, { recursive: true });
     const cluster = await start([], { runDir });
@@ -105,7 +105,7 @@ describe('cluster', () => {
     expect(await askCluster(runDir, 'status', {})).toMatchObject({ ring: ['n1', 'n2'] });
   });
 
-  test('commands over the control socket: status, session, kill, stop; a wrong one is explained', async () => {
+  test('takes status, session, kill and stop over the control socket, and explains a wrong command', async () => {
     const cluster = await start();
     expect(await askCluster(folder, 'status', {})).toMatchObject({ url: cluster.url, ring: ['n1', 'n2'] });
     const session = await askCluster(folder, 'session', {});
@@ -127,7 +127,7 @@ describe('cluster', () => {
     await expect(askCluster(folder, 'status', {})).rejects.toMatchObject({ code: 'LIMPET_NO_CLUSTER' });
   });
 
-  test('stop under load: no request that was taken fails', async () => {
+  test('fails no accepted request in a stop under load', async () => {
     const cluster = await start();
     const outcomes: Promise<string>[] = [];
     const ask = () =>
@@ -149,7 +149,7 @@ describe('cluster', () => {
     expect(all.slice(before).filter((outcome) => outcome !== '200' && outcome !== 'ECONNREFUSED')).toEqual([]);
   });
 
-  test('the run directory cannot be written any more: warned, and the dead are replaced all the same', async () => {
+  test('warns if the run directory becomes unwritable, and still replaces dead workers', async () => {
     const cluster = await start();
     rmSync(join(folder, 'views.json'));
     mkdirSync(join(folder, 'views.json'));
@@ -159,7 +159,7 @@ describe('cluster', () => {
     expect(kinds('warning').length).toBeGreaterThanOrEqual(2);
   });
 
-  test('the only balancer is killed: the next one serves on the same port', async () => {
+  test('replaces its only balancer on the same port', async () => {
     const cluster = await start();
     const pid = Number(await text(`${cluster.url}/pid`));
     process.kill(pid, 'SIGKILL');
@@ -167,7 +167,7 @@ describe('cluster', () => {
     expect(kinds('balancer-died')).toEqual([{ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' }]);
   });
 
-  test('store memory: no buddy: what died is lost, and said so', async () => {
+  test('reports the sessions that a death loses with the store memory', async () => {
     const cluster = await start([], { store: 'memory' });
     await vi.waitFor(() => expect(cluster.status().nodes[0]?.sessions.primary).toBe(30));
     const report = await cluster.kill('n1', 'SIGKILL');
@@ -176,8 +176,8 @@ describe('cluster', () => {
   });
 });
 
-describe('trouble at start', () => {
-  test('the app throws everywhere: its error once, then the start fails with it, nothing is left', async () => {
+describe('a start', () => {
+  test("fails with the app's error, shown once, if all nodes throw, and leaves nothing behind", async () => {
     await expect(start(['throw'])).rejects.toMatchObject({
       code: 'LIMPET_ALL_NODES_FAILED',
       detail: { reason: 'Error: no ledger at 127.0.0.1:5432' },
@@ -189,7 +189,7 @@ describe('trouble at start', () => {
     expect(existsSync(join(folder, 'processes.json'))).toBe(false);
   });
 
-  test('one node never listens: the others run, it is down with its reason', async () => {
+  test('runs the other nodes if one never listens, and says why that one is down', async () => {
     const cluster = await start(['throw', 'n2']);
     await vi.waitFor(() => expect(cluster.status().nodes[1]?.givenUp).toBe(true));
     expect(cluster.status().nodes[1]).toMatchObject({
@@ -201,12 +201,12 @@ describe('trouble at start', () => {
     expect(cluster.status().ring).toEqual(['n1']);
   });
 
-  test('a living cluster in the run directory: refused with its pid', async () => {
+  test('refuses the run directory of a running cluster, and names its pid', async () => {
     await start();
     await expect(start()).rejects.toThrow(`a cluster is running in ${folder} (process ${process.pid})`);
   });
 
-  test('the port is in use: refused, nothing is left', async () => {
+  test('refuses a port in use, and leaves nothing behind', async () => {
     const other = createServer().listen(0, '127.0.0.1');
     await once(other, 'listening');
     const port = (other.address() as { port: number }).port;
@@ -219,7 +219,7 @@ describe('trouble at start', () => {
     expect(existsSync(join(folder, 'sockets'))).toBe(false);
   });
 
-  test('stopped by command while it starts: the start ends as a stopped cluster', async () => {
+  test('ends as a stopped cluster if a command stops it meanwhile', async () => {
     const started = start(['never']);
     await vi.waitFor(() => expect(existsSync(join(folder, 'cluster.json'))).toBe(true));
     await askCluster(folder, 'stop', {});
@@ -228,13 +228,13 @@ describe('trouble at start', () => {
     expect(existsSync(join(folder, 'processes.json'))).toBe(false);
   });
 
-  test('the first view cannot be written: refused, nothing is left', async () => {
+  test('fails if the first view cannot be written, and leaves nothing behind', async () => {
     mkdirSync(join(folder, 'views.json'));
     await expect(start()).rejects.toMatchObject({ code: 'LIMPET_RUN_DIRECTORY' });
     expect(existsSync(join(folder, 'processes.json'))).toBe(false);
   });
 
-  test('interrupted while it starts: rejects with the reason, nothing is left', async () => {
+  test('rejects with the reason if it is interrupted, and leaves nothing behind', async () => {
     const controller = new AbortController();
     const started = startCluster(optionsFor(['never']), (event) => events.push(event), controller.signal);
     controller.abort(new Error('interrupted'));
@@ -244,7 +244,7 @@ describe('trouble at start', () => {
 });
 
 describe('without a supervisor', () => {
-  test('the supervisor is killed: workers go on; stop ends them', async () => {
+  test('the workers go on until a stop ends them', async () => {
     const program = join(folder, 'supervise.mjs');
     const index = new URL('../dist/index.js', import.meta.url).href;
     const options = JSON.stringify({

@@ -40,7 +40,7 @@ test.each([
   ['is answered', true],
   ['waits for its answer', false],
 ] as const)(
-  'a connection is broken by its client, whose request %s: it is closed, whether the client stays or goes',
+  'closes a connection after an invalid frame while its request %s, whether the client stays or leaves',
   async (_, isAnswered) => {
     rig = await startHttp2Rig({ welcome });
     const { port, upstream } = rig;
@@ -65,7 +65,7 @@ test.each([
   },
 );
 
-test('clients that are idle, that answer no PING, or that read nothing for a while: not taken for broken ones', async () => {
+test('keeps the connections of clients that are idle, ignore PING, or read nothing for a while', async () => {
   rig = await startHttp2Rig({ welcome });
   const idle = await openFrames(rig.port);
   const slow = await openFrames(rig.port);

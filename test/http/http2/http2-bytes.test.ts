@@ -27,7 +27,7 @@ function written(list: readonly string[]): string | null {
   return [`${head.method} ${head.path} HTTP/1.1`, ...lines, '', ''].join('\r\n');
 }
 
-test.each(places)('http2: any byte in %s: refused, or a head of HTTP/1.1 that the strict reader takes', (_, listOf) => {
+test.each(places)('refuses each byte in %s, or turns it into a valid HTTP/1.1 head', (_, listOf) => {
   const texts = Array.from({ length: 256 }, (_, byte) => written(listOf(String.fromCharCode(byte))));
   const taken = texts.filter((text) => text !== null);
   const isOne = (text: string): boolean => {

@@ -28,8 +28,8 @@ afterAll(async () => {
 
 const received = (): string => normal(rig.upstream.bytes);
 
-describe('http2: requests', () => {
-  test('GET: a request of HTTP/1.1 with the authority as its Host, and nothing of HTTP/2', async () => {
+describe('for HTTP/2 requests, the balancer', () => {
+  test('forwards a GET as HTTP/1.1, with the authority as its Host and no trace of HTTP/2', async () => {
     const { status, body, fields } = await ask(client, { ':path': '/a//b/../c?d=%2e', te: 'trailers', 'x-one': '1' });
     expect([status, body]).toEqual([200, 'GET /a//b/../c?d=%2e']);
     expect(Object.keys(fields).filter((name) => name.startsWith('limpet-'))).toEqual([]);
@@ -54,7 +54,7 @@ describe('http2: requests', () => {
     );
   });
 
-  test('a page with as many images as there may be streams, all of one session: each is served', async () => {
+  test('serves as many parallel requests of one session as a connection may have streams', async () => {
     await ask(client, { ':path': '/' });
     const streams = client.remoteSettings.maxConcurrentStreams ?? 0;
     expect(streams).toBe(100);
@@ -69,7 +69,7 @@ describe('http2: requests', () => {
     expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
   });
 
-  test('cookies in crumbs: one line, joined with "; "', async () => {
+  test('joins several cookie fields into one line', async () => {
     await ask(client, { ':path': '/', cookie: ['a=1', 'b=2', 'c=3; d=4'] });
     expect(received()).toContain('\r\ncookie: a=1; b=2; c=3; d=4\r\n');
   });
@@ -77,7 +77,7 @@ describe('http2: requests', () => {
   test.each([
     ['length known', { 'content-length': 3 }, 'content-length: 3'],
     ['length unknown', {}, 'content-length: 3'],
-  ])('a short body, %s: one framing', async (_, fields, line) => {
+  ])('forwards a short body with exactly one Content-Length: %s', async (_, fields, line) => {
     await ask(client, { ':method': 'POST', ':path': '/', ...fields }, 'abc');
     const lines = received().toLowerCase().split('\r\n');
     expect(lines.filter((one) => /^(content-length|transfer-encoding)/.test(one))).toEqual([line]);
@@ -87,7 +87,7 @@ describe('http2: requests', () => {
   test.each([
     ['length known', true],
     ['length unknown', false],
-  ])('a body of 3 MB, %s, both ways: whole and in order', async (_, isKnown) => {
+  ])('carries a body of 3 MB both ways, whole and in order: %s', async (_, isKnown) => {
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
     const sent = randomBytes(3_000_000);
     const length = isKnown ? { 'content-length': sent.length } : {};
@@ -96,7 +96,7 @@ describe('http2: requests', () => {
     expect(Buffer.from(body, 'latin1').equals(sent)).toBe(true);
   });
 
-  test('Expect: asked for with a 100, then served; anything else expected: 417', async () => {
+  test('responds with 100 to Expect: 100-continue, and with 417 to any other expectation', async () => {
     const stream = client.request({ ':method': 'POST', ':path': '/', expect: '100-continue', 'content-length': 1 });
     const response = responseOf(stream);
     await new Promise((resolve) => stream.once('continue', resolve));
@@ -107,7 +107,7 @@ describe('http2: requests', () => {
     expect((await ask(client, { ':method': 'POST', ':path': '/', expect: 'more' }, 'x')).status).toBe(417);
   });
 
-  test('trailers of a request: dropped, as in HTTP/1.1', async () => {
+  test('drops the trailers, as in HTTP/1.1', async () => {
     const stream = client.request({ ':method': 'POST', ':path': '/' }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'x-late': 'y' }));
     stream.end('abc');
@@ -116,15 +116,15 @@ describe('http2: requests', () => {
     expect(rig.upstream.requests[0]?.body).toBe('abc');
   });
 
-  test('forty requests at once on one connection: each gets its own answer', async () => {
+  test('gives each of forty parallel requests on one connection its own response', async () => {
     const paths = Array.from({ length: 40 }, (_, at) => `/many/${at}`);
     const responses = await Promise.all(paths.map((path) => ask(client, { ':path': path })));
     expect(responses.map(({ body }) => body)).toEqual(paths.map((path) => `GET ${path}`));
   });
 });
 
-describe('http2: answers', () => {
-  test('fields: lower case, several Set-Cookie stay several, those of a connection are left out, bytes as they are', async () => {
+describe('for HTTP/2 responses, the balancer', () => {
+  test('writes names in lower case, keeps values and several Set-Cookie as they are, and drops hop-by-hop fields', async () => {
     const lines = [
       'Set-Cookie: a=1',
       'Set-Cookie: b=2',
@@ -149,7 +149,7 @@ describe('http2: answers', () => {
     });
   });
 
-  test('a status that HTTP/2 of Node cannot send: 500, with the body; a length beside chunks: the body by its chunks', async () => {
+  test('sends 500 for a status that Node cannot send, and ignores a length beside chunks', async () => {
     answering(rig, [], 'too fast', '999 Request denied');
     const denied = await ask(client, { ':path': '/' });
     expect([denied.status, denied.body]).toEqual([500, 'too fast']);
@@ -159,7 +159,7 @@ describe('http2: answers', () => {
     expect([status, body, fields['content-length']]).toEqual([200, 'abc', undefined]);
   });
 
-  test('103: comes first, with its fields', async () => {
+  test('sends a 103 first, with its fields', async () => {
     rig.upstream.script = (got, connection) => {
       connection.send(`HTTP/1.1 103 Early Hints\r\nlimpet-request: ${idOf(got)}\r\nLink: </a>; rel=preload\r\n\r\n`);
       connection.send(responseTo(got, 'ok'));
@@ -173,14 +173,14 @@ describe('http2: answers', () => {
     ['HEAD', '200 OK', ['Content-Length: 10'], '10'],
     ['GET', '204 No Content', [], undefined],
     ['GET', '304 Not Modified', ['Content-Length: 10'], '10'],
-  ] as const)('%s, %s: whole with its head', async (method, status, lines, length) => {
+  ] as const)('ends the stream without a body when a %s gets %s', async (method, status, lines, length) => {
     rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
     const response = await ask(client, { ':method': method, ':path': '/' });
     expect([response.status, response.body, response.isCut]).toEqual([Number(status.slice(0, 3)), '', false]);
     expect(response.fields['content-length']).toBe(length);
   });
 
-  test('chunks with trailers: the body, and no trailers', async () => {
+  test('sends a chunked body without its trailers', async () => {
     rig.upstream.script = (got, connection) =>
       connection.send(`${responseHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nX-Late: 1\r\n\r\n`);
     const stream = client.request({ ':path': '/' });
@@ -195,7 +195,7 @@ describe('http2: answers', () => {
   test.each([
     ['length', ['Content-Length: 1000000'], 'abc'],
     ['chunks', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n'],
-  ])('an answer in %s that breaks off: its stream is reset, the others go on', async (_, lines, part) => {
+  ])('resets only the stream whose response breaks off, framed by %s', async (_, lines, part) => {
     rig.upstream.script = (got, connection) => {
       if (got.target !== '/broken') respondWithTarget(got, connection);
       else {
@@ -212,14 +212,14 @@ describe('http2: answers', () => {
     expect((await ask(client, { ':path': '/after' })).body).toBe('GET /after');
   });
 
-  test('a page of ours: as in HTTP/1.1', async () => {
+  test('sends its own error page as in HTTP/1.1', async () => {
     const { status, fields, body } = await ask(client, { ':method': 'TRACE', ':path': '/' });
     expect([status, fields['content-type']]).toEqual([405, 'application/problem+json']);
     expect(JSON.parse(body).code).toBe('LIMPET_METHOD');
     expect(received()).toBe('');
   });
 
-  test('an early answer to a body that is still coming: read whole, and the rest is not wanted', async () => {
+  test('delivers an early response whole, and declines the rest of the upload', async () => {
     rig.upstream.onBytes = (connection) => {
       const id = /limpet-request: ([0-9a-f]{32})[\s\S]*\r\n\r\n/.exec(connection.rest)?.[1];
       if (id === undefined) return;
@@ -233,8 +233,8 @@ describe('http2: answers', () => {
   });
 });
 
-describe('http2: clients that leave, clients that are slow', () => {
-  test('a reset of a GET: the worker’s connection is closed, the others go on', async () => {
+describe('for HTTP/2 clients that leave or are slow, the balancer', () => {
+  test('closes the connection to the worker when a GET is reset, and serves the other streams', async () => {
     rig.upstream.script = (got, connection) => {
       if (got.target !== '/left') respondWithTarget(got, connection);
     };
@@ -260,7 +260,7 @@ describe('http2: clients that leave, clients that are slow', () => {
     expect(rig.upstream.requests.map(({ target }) => target)).toEqual(['/left', '/after']);
   });
 
-  test('a client that does not read: the worker is held back, and all of it comes once it reads', async () => {
+  test('holds the worker back while the client does not read, and delivers everything afterwards', async () => {
     const body = randomBytes(8_000_000).toString('latin1');
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const stream = client.request({ ':path': '/slow' });
@@ -272,8 +272,8 @@ describe('http2: clients that leave, clients that are slow', () => {
   });
 });
 
-describe('http2: the balancer stops', () => {
-  test('a request that runs gets its answer, every client is told to go elsewhere, and the connections end', async () => {
+describe('a stopping balancer', () => {
+  test('finishes a running request, sends GOAWAY to every client, and closes the connections', async () => {
     const stopping = await startHttp2Rig();
     const responses: (() => void)[] = [];
     stopping.upstream.script = (got, connection) => {

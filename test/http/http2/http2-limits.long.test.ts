@@ -70,8 +70,8 @@ const othersAreServed = async (): Promise<void> => {
   expect((await ask(other, { ':path': '/other' })).body).toBe('GET /other');
 };
 
-describe('http2 limits: requests', () => {
-  test('as many streams at once as allowed are served, one more of a client that knows it ends the connection', async () => {
+describe('the limits on HTTP/2 requests', () => {
+  test('allow the announced number of streams, and end the connection of a client that opens one more', async () => {
     const { respond } = hold();
     client.send(...range(streamsMax).map((at) => headers(idAt(at), get('/held'))));
     await until(() => rig.upstream.requests.length === streamsMax);
@@ -84,7 +84,7 @@ describe('http2 limits: requests', () => {
     expect(rig.upstream.requests.filter(({ target }) => target === '/more').length).toBeLessThanOrEqual(streamsMax);
   });
 
-  test('requests that were reset and still run count as streams do', async () => {
+  test('count requests that were reset and still run as streams', async () => {
     const { respond } = hold();
     // Only a request whose response is stored for its key goes on without its client.
     const fieldsAt = (at: number): Field[] => [
@@ -103,7 +103,7 @@ describe('http2 limits: requests', () => {
     expect(await client.end(idAt(streamsMax + 1))).toBe('answered');
   });
 
-  test('reads that were reset and still run leave room for the next page', async () => {
+  test('leave room for the next page beside reads that were reset and still run', async () => {
     const { respond } = hold();
     for (const at of range(streamsMax)) client.send(headers(idAt(at), get('/held')));
     await until(() => rig.upstream.requests.length === streamsMax);
@@ -121,7 +121,7 @@ describe('http2 limits: requests', () => {
     // The authority is one of them.
     ['lines', (count) => range(count).map((at) => [`x-${at}`, '']), headerLines - 1],
     ['bytes', (bytes) => [['x', 'x'.repeat(bytes)]], headBytes - 'GET / HTTP/1.1\r\nHost: a\r\nx: \r\n\r\n'.length + 2],
-  ])('a head of as many %s as allowed is served, one more is 431', async (_, fieldsOf, most) => {
+  ])('allow a head with the maximum of %s, and give 431 for one more', async (_, fieldsOf, most) => {
     const session = connectHttp2(rig.port);
     const asking = async (fields: readonly Field[]): Promise<Http2Response> =>
       ask(session, { ':path': '/', ...Object.fromEntries(fields) });
@@ -130,14 +130,14 @@ describe('http2 limits: requests', () => {
     session.destroy();
   });
 
-  test('cookies in as many crumbs as allowed count as one line', async () => {
+  test('count the maximum of cookie fields as one line', async () => {
     const cookie = range(cookieCrumbsMax).map((at) => `c${at}=1`);
     const { status } = await ask(other, { ':path': '/crumbs', cookie });
     expect(status).toBe(200);
     expect(rig.upstream.bytes).toContain(`\r\ncookie: ${cookie.join('; ')}\r\n`);
   });
 
-  test('a head of far more: its stream is reset, the connection goes on', async () => {
+  test('reset the stream of a far larger head, and keep the connection', async () => {
     const size = 2 * (headBytes + 32 * (headerLines + cookieCrumbsMax));
     const blocks = block(
       get(
@@ -157,7 +157,7 @@ describe('http2 limits: requests', () => {
     expect(await client.end(3)).toBe('answered');
   });
 
-  test('a small block that unpacks to a large head: its stream is reset', async () => {
+  test('reset the stream of a small header block that unpacks to a large head', async () => {
     const stored = Buffer.concat([Buffer.from([0x40, 1, 0x61, 0x7f, 0xa1, 0x1e]), Buffer.alloc(4_000, 'x')]);
     const bomb = Buffer.concat([block(get('/')), stored, Buffer.alloc(4_000, 0xbe)]);
     client.send(frame('headers', 1, bomb, flags.endStream | flags.endHeaders));
@@ -165,7 +165,7 @@ describe('http2 limits: requests', () => {
     await othersAreServed();
   });
 
-  test('an answer head as large as a worker may send: whole', async () => {
+  test('let the largest response head of a worker through', async () => {
     const long = 'x'.repeat(15_000);
     rig.upstream.script = (got, connection) =>
       connection.send(
@@ -180,7 +180,7 @@ describe('http2 limits: requests', () => {
   });
 });
 
-describe('http2 limits: floods', () => {
+describe('the limits on HTTP/2 floods', () => {
   /** Sends bursts of 50 until the connection is closed or `most` were sent; gives how many. */
   async function flood(most: number, burst: (at: number) => readonly Buffer[]): Promise<number> {
     let sent = 0;
@@ -209,7 +209,7 @@ describe('http2 limits: floods', () => {
       resetsMax,
       (at) => [headers(idAt(at), get('/reset')), frame('reset', idAt(at), uint32(codes.none))],
     ],
-  ])('%s: up to the limit nothing happens, beyond it the connection is closed', async (_, limit, burst) => {
+  ])('tolerate a flood up to the limit, and close the connection beyond it: %s', async (_, limit, burst) => {
     closed.length = 0;
     await flood(limit - 50, burst);
     const last = idAt(10_000);
@@ -225,7 +225,7 @@ describe('http2 limits: floods', () => {
   test.each([
     ['a window beyond its size', 2 ** 31 - 1],
     ['a window that grows by nothing', 0],
-  ])('a client that makes us reset its request by %s: the connection ends with the first', async (_, increment) => {
+  ])('end the connection as soon as the client provokes a reset by %s', async (_, increment) => {
     const { respond } = hold();
     client.send(headers(1, request('POST', '/held')));
     await until(() => rig.upstream.requests.some(({ target }) => target === '/held'));
@@ -235,7 +235,7 @@ describe('http2 limits: floods', () => {
     await othersAreServed();
   });
 
-  test('CONTINUATION without end: closed', async () => {
+  test('close a connection that sends endless CONTINUATION frames', async () => {
     client.send(frame('headers', 1, block(get('/')), flags.endStream));
     for (let at = 0; at < 1_000 && !client.isClosed; at += 1) {
       client.send(frame('continuation', 1, block([[`x-${at}`, '1']])));
@@ -246,7 +246,7 @@ describe('http2 limits: floods', () => {
     await othersAreServed();
   });
 
-  test('empty DATA frames: closed', async () => {
+  test('close a connection that keeps sending empty DATA frames', async () => {
     client.send(headers(1, request('POST', '/'), flags.none));
     await flood(2 * invalidFramesMax, () => [frame('data', 1)]);
     await client.closed();
@@ -255,7 +255,7 @@ describe('http2 limits: floods', () => {
   });
 });
 
-describe('http2 limits: time', () => {
+describe('the limits on HTTP/2 times and bodies', () => {
   let strict: Rig;
   let slow: FrameClient;
   beforeAll(async () => {
@@ -283,7 +283,7 @@ describe('http2 limits: time', () => {
     await strict.close();
   });
 
-  test('a connection without a request: closed; one with a request that runs: not', async () => {
+  test('close an idle connection, but not one with a running request', async () => {
     expect(await slow.closed()).toBe('none');
 
     vi.useFakeTimers({ toFake: ['performance'] });
@@ -308,7 +308,7 @@ describe('http2 limits: time', () => {
   test.each<[string, readonly Buffer[]]>([
     ['was idle', []],
     ['broke the rules', [frame('windowUpdate', 0, uint32(0))]],
-  ])('a client that %s and neither reads nor closes: its socket is destroyed all the same', async (_, broken) => {
+  ])('destroy the socket of a client that %s and neither reads nor closes', async (_, broken) => {
     await until(() => slow.frames.length > 0);
     slow.socket.pause();
     slow.send(...broken);
@@ -318,7 +318,7 @@ describe('http2 limits: time', () => {
     expect(strict.upstream.requests).toEqual([]);
   });
 
-  test('a body that comes too slowly: 408, and its request never reached the worker; the others go on', async () => {
+  test('give 408 for a slow body before it reaches the worker, and spare the other streams', async () => {
     slow.send(
       headers(1, request('POST', '/slow', [['idempotency-key', 'a']]), flags.none),
       frame('data', 1, Buffer.from('x')),
@@ -331,7 +331,7 @@ describe('http2 limits: time', () => {
     expect(strict.upstream.requests.map(({ target }) => target)).toEqual(['/after']);
   });
 
-  test('the rest of a body behind the 408 for it, whose page is not taken: the request is not run', async () => {
+  test('keep a request from running if its body ends after a 408 that the client has not read', async () => {
     const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
     slow.send(
       closed,
@@ -345,7 +345,7 @@ describe('http2 limits: time', () => {
     expect(strict.upstream.requests.map(({ target }) => target)).toEqual(['/after']);
   });
 
-  test('a client that takes nothing of its answer: the stream is reset, and the worker is let go', async () => {
+  test('reset the stream and free the worker if the client reads nothing of its response', async () => {
     strict.upstream.script = (got, connection) => connection.send(responseTo(got, 'x'.repeat(1_000_000)));
     slow.send(headers(1, get('/unread')));
     const upstream = () => strict.upstream.connections.find(({ bytes }) => bytes.includes('/unread'));
@@ -353,13 +353,13 @@ describe('http2 limits: time', () => {
     await until(() => upstream()?.isClosed === true);
   });
 
-  test('a client that takes nothing of a short answer: the stream is reset', async () => {
+  test('reset the stream if the client reads nothing of a short response', async () => {
     const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
     slow.send(closed, headers(1, get('/unread')));
     expect(await slow.end(1)).toBe('reset internal');
   });
 
-  test('an answer before the end of its request, of which the client takes nothing: the stream is reset, and the others are served', async () => {
+  test('reset only that stream if the client reads nothing of an early response', async () => {
     const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
     slow.send(closed, headers(1, request('POST', '/early', [['content-length', '2000000']]), flags.none));
     expect(await slow.end(1)).toBe('reset internal');
@@ -368,7 +368,7 @@ describe('http2 limits: time', () => {
     session.destroy();
   });
 
-  test('a body above the limit: 413, known beforehand or not', async () => {
+  test('give 413 for too large a body, with or without an announced length', async () => {
     const session = connectHttp2(strict.port);
     const body = Buffer.alloc(1_000_001);
     for (const length of [{ 'content-length': body.length }, {}]) {

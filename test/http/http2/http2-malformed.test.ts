@@ -47,7 +47,7 @@ async function expectNextServed(): Promise<void> {
 const without = (fields: readonly Field[], name: string) => fields.filter(([one]) => one !== name);
 const withPath = (path: string) => request('GET', path);
 
-describe('http2: malformed heads', () => {
+describe('a malformed or unsupported HTTP/2 head', () => {
   test.each<[string, readonly Field[]]>([
     ['no :method', without(get('/'), ':method')],
     ['no :scheme', without(get('/'), ':scheme')],
@@ -109,7 +109,7 @@ describe('http2: malformed heads', () => {
     ['a listed content-length', get('/', [['content-length', '0, 0']])],
     ['a content-length without a body', get('/', [['content-length', '5']])],
     ['max-forwards that is none', request('OPTIONS', '/', [['max-forwards', 'x']])],
-  ])('%s: refused, the next is served', async (_, fields) => {
+  ])('is refused, and the next request is served: %s', async (_, fields) => {
     expect(await refusalOf(headers(1, fields))).toMatch(/^(400|405|reset protocol)$/);
     await expectNextServed();
   });
@@ -125,7 +125,7 @@ describe('http2: malformed heads', () => {
     ['a name with CR LF', ['x-one\r\nx-two', '1']],
     ['a name with NUL', ['x-one\0', '1']],
     ['an empty name', ['', '1']],
-  ])('%s: refused, or the field is left out', async (_, field) => {
+  ])('is refused, or loses the invalid field: %s', async (_, field) => {
     client.send(headers(1, get('/after', [field])));
     const end = await client.end(1);
     expect(['answered', 'reset protocol']).toContain(end);
@@ -141,14 +141,14 @@ describe('http2: malformed heads', () => {
     ['TRACE', 405],
     ['BREW', 501],
     ['get', 501],
-  ])('%s: %s', async (method, status) => {
+  ])('with the method %s gets %s', async (method, status) => {
     const session = connectHttp2(rig.port);
     const response = await ask(session, { ':method': method, ':path': '/' });
     session.destroy();
     expect([response.status, rig.upstream.requests]).toEqual([status, []]);
   });
 
-  test('plain CONNECT: 405, and no tunnel', async () => {
+  test('with a plain CONNECT gets 405, and opens no tunnel', async () => {
     const fields: readonly Field[] = [
       [':method', 'CONNECT'],
       [':authority', 'a:443'],
@@ -158,7 +158,7 @@ describe('http2: malformed heads', () => {
   });
 });
 
-describe('http2: bodies that are not what the head says', () => {
+describe('an HTTP/2 body that does not match its head', () => {
   const post = (length: string) => headers(1, request('POST', '/', [['content-length', length]]), flags.none);
   const data = (text: string, flag: number = flags.endStream) => frame('data', 1, Buffer.from(text), flag);
 
@@ -167,7 +167,7 @@ describe('http2: bodies that are not what the head says', () => {
     ['longer than content-length', [post('2'), data('abcGET /smuggled HTTP/1.1\r\n\r\n')]],
     ['longer, in two frames', [post('2'), data('ab', flags.none), data('GET /smuggled HTTP/1.1\r\n\r\n')]],
     ['some, with content-length 0', [post('0'), data('GET /smuggled HTTP/1.1\r\n\r\n')]],
-  ])('%s: reset, and nothing reached the worker', async (_, frames) => {
+  ])('is reset, and does not reach the worker: %s', async (_, frames) => {
     const end = await refusalOf(...frames);
     // From Node 22 on the connection ends with the stream when there is more than was said, at once or a turn later.
     expect(['reset protocol', 'closed internal', 'closed without a word']).toContain(end);
@@ -180,7 +180,7 @@ describe('http2: bodies that are not what the head says', () => {
   test.each([
     ['cancelled', 8],
     ['reset without an error', 0],
-  ])('%s before its end, length unknown: what came is not taken for all of it', async (_, code) => {
+  ])('is not forwarded if it has no length and is %s before its end', async (_, code) => {
     client.send(headers(1, request('POST', '/part'), flags.none), data('part', flags.none));
     client.send(frame('reset', 1, uint32(code)));
     await expectNextServed();
@@ -190,7 +190,7 @@ describe('http2: bodies that are not what the head says', () => {
   test.each([
     ['cancelled', 8],
     ['reset without an error', 0],
-  ])('a long one %s before its end: the worker’s connection breaks, and its request never ends', async (_, code) => {
+  ])('breaks the connection to the worker if it is long and is %s before its end', async (_, code) => {
     client.send(headers(1, request('POST', '/part'), flags.none));
     // Above what is kept to be sent again, and as much as the stream's window lets through before it is read.
     for (let sent = 0; sent < 4; sent += 1) client.send(data('x'.repeat(16_000), flags.none));
@@ -205,7 +205,7 @@ describe('http2: bodies that are not what the head says', () => {
     expect(rig.upstream.requests.map(({ target }) => target)).toEqual(['/after']);
   });
 
-  test('trailers with a pseudo-header field, trailers without the end: refused', async () => {
+  test('is refused if its trailers have a pseudo-header field, or do not end the stream', async () => {
     const open = headers(1, request('POST', '/part'), flags.none);
     const late = frame('headers', 1, block([[':path', '/b']]), flags.endHeaders | flags.endStream);
     expect(await refusalOf(open, late)).toMatch(/^(reset|closed) protocol$/);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { request } from '../rig/duties.ts';
 import { type RawClient, Rig, until } from '../rig/rig.ts';
 
-test('bodies that are being read: as many bytes as there is room for; one more: 408 for the one that began first', async () => {
+test('buffers request bodies up to the limit, and gives 408 to the oldest at one byte more', async () => {
   const rig = await Rig.start({ bounds: { bodyBufferLimit: 10_000 } });
   const begin = async (length: number, sent: number): Promise<RawClient> => {
     const client = rig.client();

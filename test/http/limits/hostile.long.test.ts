@@ -73,7 +73,7 @@ test.for([
   ['plain behind proxies', behindProxies, true],
   ['TLS, HTTP/2 and a redirect behind proxies', [...tls, ...behindProxies], true],
 ] as const)(
-  `hostile clients, seed ${seed}: %s: the balancer lives, its users notice nothing, and nothing is left`,
+  `survives hostile clients without a leak or harm to other users, with the seed ${seed}: %s`,
   async ([, flags, isBehindProxies], { annotate }) => {
     const cluster = await startCluster({ nodes: 2, flags });
     const endpoints = endpointsOf(cluster, isBehindProxies);

@@ -21,7 +21,7 @@ afterEach(async () => {
 
 const internal = [...Object.values(internalHeaders), 'limpet-outcome', 'limpet-anything'];
 
-test('internal headers of a client, in every spelling: none reaches the worker', async () => {
+test("keeps a client's internal headers from the worker, in every spelling", async () => {
   rig = await Rig.start();
   const spelled = internal.flatMap((name) => [name, name.toUpperCase(), name.replace('-', '_')]);
   const lines = spelled.map((name) => `${name}: forged`);
@@ -33,7 +33,7 @@ test('internal headers of a client, in every spelling: none reaches the worker',
   expect(got?.fields.map(([name]) => name.toLowerCase()).filter((name) => /^limpet[-_]/.test(name))).toEqual(ours);
 });
 
-test('internal headers of a worker, in head, interim answer and trailers: none reaches the client', async () => {
+test("keeps a worker's internal headers from the client, in heads, interim responses and trailers", async () => {
   rig = await Rig.start();
   const lines = internal
     .filter((name) => !/request|verdict|view/.test(name))
@@ -49,7 +49,7 @@ test('internal headers of a worker, in head, interim answer and trailers: none r
   expect(client.text).toMatch(/^HTTP\/1\.1 103 Early Hints\r\nLink: <a>\r\n\r\n/);
 });
 
-test('answers: no Server, no name of anything of ours is added', async () => {
+test("adds neither a Server header nor Limpet's name to a response", async () => {
   rig = await Rig.start();
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok'));
   expect(seenHead(await rig.ask(request('/')))).toEqual(['HTTP/1.1 200 OK', 'Content-Length: 2']);
@@ -59,7 +59,7 @@ test('answers: no Server, no name of anything of ours is added', async () => {
 const telling =
   /\d+\.\d+\.\d+|node\.?js|undici|llhttp|HPE_|UND_ERR|\bn1\b|\bb1\b|\.(?:ts|js|sock|http)\b|127\.0\.0\.1|at \w+ \(|server:|x-powered-by/i;
 
-test('pages: for people and programs: every error of the table names no worker, no version and no place', () => {
+test('names no worker, version or path in any error page, for people or for programs', () => {
   const codes = Object.entries(errorTable).filter(([, { status }]) => status !== null);
   expect(codes.length).toBeGreaterThan(15);
   for (const [code] of codes) {
@@ -70,7 +70,7 @@ test('pages: for people and programs: every error of the table names no worker, 
   }
 });
 
-test('refusals and failures over real sockets: head and body name no worker, no version and no place', async () => {
+test('names no worker, version or path in the refusals and failures that it really sends', async () => {
   const here = await Rig.start({ welcome: { deadlineMs: 200 } });
   rig = here;
   const refused = corpus.filter(([, , verdict]) => verdict !== 'served');
@@ -92,7 +92,7 @@ test('refusals and failures over real sockets: head and body name no worker, no 
 
 const isControl = (c: string): boolean => c < ' ' || (c >= '\x7f' && c < '\xa0') || c === '\u2028' || c === '\u2029';
 
-test('log: hostile bytes from both sides: no control character, no cookie, no query, nothing that was received', async () => {
+test('logs no control character, cookie, query or other received text when both sides send hostile bytes', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-log-'));
   folders.push(folder);
   const file = join(folder, 'log');

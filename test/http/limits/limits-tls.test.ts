@@ -45,7 +45,7 @@ function open(): Client {
   return client;
 }
 
-test('silent after the handshake: closed without a byte; those that have spoken, HTTP/1 or 2, are kept', async () => {
+test('closes a connection that is silent after the handshake, and keeps those that have sent a request', async () => {
   await start({ firstByteMs: 1_500 });
   const spoken = open();
   spoken.socket.write(request('/spoken'));
@@ -61,7 +61,7 @@ test('silent after the handshake: closed without a byte; those that have spoken,
   session.close();
 });
 
-test('a body that drips: 408; an answer that nobody reads: cut off', async () => {
+test('gives 408 for a slow body, and cuts a response that nobody reads', async () => {
   await start({ bodyRate: 1_000, bodyGraceMs: 200, writeStallMs: 500 });
   const drip = open();
   drip.socket.write(request('/', ['Content-Length: 100000', 'Idempotency-Key: a'], 'POST', 'x'));
@@ -84,7 +84,7 @@ test('a body that drips: 408; an answer that nobody reads: cut off', async () =>
   expect(stalled.text.length).toBeLessThan(bytes);
 });
 
-test('more connections than may be: closed before the handshake', async () => {
+test('closes connections above the limit before their handshake', async () => {
   await start({ connections: 2 });
   const inside = [open(), open()];
   await until(() => inside.every(({ isOpen }) => isOpen));
@@ -94,7 +94,7 @@ test('more connections than may be: closed before the handshake', async () => {
   expect(inside.some(({ isClosed }) => isClosed)).toBe(false);
 });
 
-test('a port that redirects beside it: both ports share one count; the limit over both: served; one more at either: refused', async () => {
+test('counts the connections of the TLS port and the redirect port against one limit', async () => {
   await start({ connections: 2 }, { redirect: { to: 8443 } });
   const { port = 0 } = (rig.cluster.balancer?.redirectAddress ?? {}) as Partial<AddressInfo>;
   const redirected = async (): Promise<RawClient> => {

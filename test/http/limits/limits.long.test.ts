@@ -26,8 +26,8 @@ const get = 'GET / HTTP/1.1\r\nHost: a\r\n';
 const chunks = (...parts: readonly string[]): string =>
   `${parts.map((part) => `${part.length.toString(16)}\r\n${part}\r\n`).join('')}0\r\n\r\n`;
 
-describe('heads', () => {
-  test('head: of exactly the limit: served; one byte more, in a header or in the target: 431', async () => {
+describe('for request heads, the balancer', () => {
+  test('serves a head of exactly the limit, and gives 431 for one more byte in a header or the target', async () => {
     await start({ headBytes: 2_000, cookieBytes: 2_000 });
     const filled = (bytes: number) => `${get}X:${'a'.repeat(bytes - `${get}X:\r\n\r\n`.length)}\r\n\r\n`;
     expect(filled(2_000)).toHaveLength(2_000);
@@ -38,7 +38,7 @@ describe('heads', () => {
     expect((await refusal(rig, filled(200_000))).status).toBe(431);
   });
 
-  test('header lines: exactly the limit: all of them reach the app; one more: 431', async () => {
+  test('forwards the maximum of header lines, and gives 431 for one more', async () => {
     await start({ headerLines: 10 });
     const many = (count: number) =>
       `${get}${Array.from({ length: count - 1 }, (_, at) => `X-${at}: 1\r\n`).join('')}\r\n`;
@@ -48,7 +48,7 @@ describe('heads', () => {
     expect((await refusal(rig, many(3_000))).status).toBe(431);
   });
 
-  test('cookies: exactly the limit, in one line or several: served; one byte more: 431', async () => {
+  test('serves cookies of exactly the limit, in one line or several, and gives 431 for one byte more', async () => {
     await start({ cookieBytes: 300 });
     const cookies = (...values: readonly string[]) => `${get}${values.map((one) => `Cookie: ${one}\r\n`).join('')}\r\n`;
     expect(await served(cookies('a'.repeat(300)))).toBe(200);
@@ -57,13 +57,13 @@ describe('heads', () => {
     expect((await refusal(rig, cookies('a'.repeat(150), 'b'.repeat(149)))).status).toBe(431);
   });
 
-  test('target: exactly the limit: served; one byte more: 414', async () => {
+  test('serves a target of exactly the limit, and gives 414 for one byte more', async () => {
     await start({ targetBytes: 100 });
     expect(await served(request(`/${'x'.repeat(99)}`))).toBe(200);
     expect((await refusal(rig, request(`/${'x'.repeat(100)}`))).status).toBe(414);
   });
 
-  test('a head that drips: 408 when its time is over, and the connection is closed', async () => {
+  test('gives 408 for a slow head when its time is over, and closes the connection', async () => {
     await start({ headTimeMs: 300 });
     const before = rig.upstream.bytes;
     const first = rig.client();
@@ -77,7 +77,7 @@ describe('heads', () => {
     expect([before, rig.upstream.bytes]).toEqual(['', seen]);
   });
 
-  test('the rest of a head, or of a whole request, behind the 408 for it: the request is not run', async () => {
+  test('does not run a request whose rest arrives after its 408', async () => {
     await start({ headTimeMs: 200, requestTimeMs: 400 });
     const late = [
       ['GET /head HTTP/1.1\r\nHost: a\r\n', '\r\n'],
@@ -95,7 +95,7 @@ describe('heads', () => {
     expect(rig.upstream.bytes).toBe('');
   });
 
-  test('new limits while it runs: hold for the next connections, and times for those that are open', async () => {
+  test('applies changed limits to new connections, and changed times also to open ones', async () => {
     await start({ firstByteMs: 3_600_000 });
     expect(await served(request('/', ['X: y'.repeat(500)]))).toBe(200);
     const silent = rig.client();
@@ -106,14 +106,14 @@ describe('heads', () => {
     expect((await refusal(rig, request('/', ['X: y'.repeat(500)]))).status).toBe(431);
   });
 
-  test('a connection on which nothing comes: closed without a byte', async () => {
+  test('closes a silent connection without a response', async () => {
     await start({ firstByteMs: 200 });
     const silent = rig.client();
     await silent.closed();
     expect(silent.text).toBe('');
   });
 
-  test('a connection on which nothing comes, and no time for the first byte: closed by the time of the head, without a byte', async () => {
+  test('closes a silent connection at the timeout for heads if the first byte has no timeout', async () => {
     await start({ headTimeMs: 200 });
     const silent = rig.client();
     await silent.closed();
@@ -121,12 +121,12 @@ describe('heads', () => {
   });
 });
 
-describe('bodies', () => {
+describe('for request bodies, the balancer', () => {
   const length = (bytes: number, path = '/') => request(path, [`Content-Length: ${bytes}`], 'POST', 'x'.repeat(bytes));
   const chunked = (...parts: readonly string[]) =>
     request('/', ['Transfer-Encoding: chunked'], 'POST', chunks(...parts));
 
-  test('body: exactly the limit: served; one byte more, by length or in chunks: 413', async () => {
+  test('serves a body of exactly the limit, and gives 413 for one byte more, by length or in chunks', async () => {
     await start({ bodyBytes: 100 });
     expect(await served(length(100))).toBe(200);
     expect(await served(chunked('x'.repeat(60), 'y'.repeat(40)))).toBe(200);
@@ -134,7 +134,7 @@ describe('bodies', () => {
     expect((await refusal(rig, chunked('x'.repeat(60), 'y'.repeat(41)))).status).toBe(413);
   });
 
-  test('body above the limit, announced with Expect: 413 instead of the 100', async () => {
+  test('sends 413 instead of 100 if Expect announces too large a body', async () => {
     await start({ bodyBytes: 100 });
     const text = request('/', ['Content-Length: 101', 'Expect: 100-continue'], 'POST');
     const { text: got } = await rig.ask(text);
@@ -142,7 +142,7 @@ describe('bodies', () => {
     expect(rig.upstream.bytes).toBe('');
   });
 
-  test('a long body, exactly the limit: served; one byte more by length: 413; in chunks: 413, and never whole upstream', async () => {
+  test('serves a long body of exactly the limit, and gives 413 for one byte more without forwarding all of it', async () => {
     await start({ bodyBytes: 100_000 });
     const piece = 'x'.repeat(50_000);
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
@@ -154,7 +154,7 @@ describe('bodies', () => {
     await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
   });
 
-  test('a body that drips: 408 when it is behind its rate, and the connection is closed', async () => {
+  test('gives 408 for a body below the minimum rate, and closes the connection', async () => {
     await start({ bodyRate: 1_000, bodyGraceMs: 200 });
     const client = rig.client();
     client.send(request('/', ['Content-Length: 100000', readFirst], 'POST', 'x'));
@@ -166,7 +166,7 @@ describe('bodies', () => {
   test.each([
     ['of which no worker has anything', 4, 'xy', 'zz'],
     ['whose beginning a worker has', 200_000, 'x'.repeat(100_000), 'x'.repeat(100_000)],
-  ])('the rest of a body, %s, behind the 408 for it: the request is not run', async (_, bytes, first, rest) => {
+  ])('does not run a request whose body ends after its 408: %s', async (_, bytes, first, rest) => {
     await start({ bodyRate: 1_000, bodyGraceMs: 200 });
     const client = rig.client();
     client.socket.allowHalfOpen = true;
@@ -180,7 +180,7 @@ describe('bodies', () => {
     expect(rig.upstream.requests).toEqual([]);
   });
 
-  test('a body that the node does not take: nobody is cut off for it', async () => {
+  test('does not cut a client whose body the node does not read', async () => {
     await start({ bodyRate: 1_000_000_000, bodyGraceMs: 100 });
     const client = rig.client();
     client.methods.push('POST');
@@ -202,8 +202,8 @@ describe('bodies', () => {
   });
 });
 
-describe('sessions', () => {
-  test('requests of a session: as many as the limit run; one more waits, then 429, and the connection is kept; others are served', async () => {
+describe('for sessions, the balancer', () => {
+  test('lets a request above the limit wait, then gives it 429 and keeps its connection, and serves other sessions', async () => {
     const clientLimits = { ...clientLimitsDefault, sessionRequests: 3 };
     rig = await Rig.start({ welcome: { clientLimits, deadlineMs: 200 } });
     const session = rig.cluster.sessionAt(nodeIdAt(1));
@@ -237,7 +237,7 @@ describe('sessions', () => {
   });
 });
 
-describe('connections', () => {
+describe('for connections, the balancer', () => {
   /** Connections that are known to be open: each has been served. */
   async function open(count: number): Promise<RawClient[]> {
     const clients: RawClient[] = [];
@@ -252,7 +252,7 @@ describe('connections', () => {
     ['of one address', { addressConnections: 5, sharedAddresses: [] }, 429],
     ['of all', { connections: 5 }, 503],
   ])(
-    'connections %s: exactly the limit: served; one more: %o %i, closed; when one is closed, the next is served',
+    'limits the connections %s by %o, refuses one more with %i, and serves the next when one has closed',
     async (_, limits, status) => {
       await start(limits);
       const clients = await open(5);
@@ -269,18 +269,18 @@ describe('connections', () => {
     },
   );
 
-  test('connections of an address that many clients share: not counted for it', async () => {
+  test('does not apply the limit per address to a shared address', async () => {
     await start({ addressConnections: 2 });
     expect(await open(4)).toHaveLength(4);
   });
 
-  test('connections of a trusted proxy: not counted for it', async () => {
+  test('does not apply the limit per address to a trusted proxy', async () => {
     const clientLimits = { ...clientLimitsDefault, addressConnections: 2, sharedAddresses: [] };
     rig = await Rig.start({ welcome: { clientLimits, trustProxy: ['127.0.0.1'] } });
     expect(await open(4)).toHaveLength(4);
   });
 
-  test('a client that reads nothing of its answer, while requests wait for a connection to its node: it is cut off early', async () => {
+  test('cuts a client that reads nothing early, if other requests wait for a connection to its node', async () => {
     const connectionsMax = 20;
     const clientLimits = { ...clientLimitsDefault, writeStallMs: 3_600_000 };
     rig = await Rig.start({ welcome: { clientLimits }, bounds: { connections: connectionsMax } });

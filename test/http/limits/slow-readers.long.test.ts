@@ -73,7 +73,7 @@ test.each([
   ['tls', tls, stepBytes],
   ['http2', http2, http2StepBytes],
   ['http2 with wide windows', http2Wide, stepBytes],
-])('%s: a client that reads on is kept, however long it takes; one that stops is cut off', async (_, open, bytes) => {
+])('keeps a slow reader for as long as it reads, and cuts one that stops: %s', async (_, open, bytes) => {
   const looks = vi.spyOn(SlowClients.prototype, 'checkTimeouts');
   vi.useFakeTimers({ toFake: ['performance'] });
   const stream = await open();

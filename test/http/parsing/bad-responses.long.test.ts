@@ -86,7 +86,7 @@ const withoutIds: { readonly [name: string]: Fate } = {
 };
 
 test.each(['fast', 'careful', 'pool', 'careful pool'] as const)(
-  'bad answers of a worker, among good ones, %s: each refused, cut or read in its one way; everyone else gets their own',
+  'refuses, cuts or unambiguously reads each bad response of a worker, and mixes up no good ones: %s',
   async (way) => {
     const lane = way.startsWith('careful') ? 'careful' : 'fast';
     const isPool = way.endsWith('pool');

@@ -21,43 +21,40 @@ const extendedBy = (bytes: number): string => `${paddedSize(1)};${'a'.repeat(byt
 test.each([
   ['held here', 1, 1],
   ['whose beginning a worker has', 10, 10_000],
-])(
-  'extensions of a body %s: exactly the limit over all chunks: dropped; one byte more: 413',
-  async (_, plain, bytes) => {
-    await start(100);
-    rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
-    const chunk = `${paddedSize(bytes)}\r\n${'x'.repeat(bytes)}\r\n`;
-    // Where Node joins chunks, each byte of them may have been one of its own: what that leaves open is filled first.
-    const open = (await detectChunkJoining()) ? 20 * (bytes - 1) * plain : 0;
-    const filler = extendedBy(16_000).repeat(open / 16_000) + (open === 0 ? '' : extendedBy(open % 16_000));
-    const fillers = Math.ceil(open / 16_000);
-    /** Each piece once the one before is read here: the balancer asks for more of one client while it answers another. */
-    const upload = async (...pieces: readonly string[]): Promise<RawClient> => {
-      const client = rig.client();
-      client.methods.push('POST');
-      client.send(request('/', ['Transfer-Encoding: chunked'], 'POST'));
-      for (const piece of [...Array<string>(plain).fill(chunk), filler, ...pieces]) {
-        await until(() => client.socket.writableLength === 0);
-        for (let time = 0; time < 5; time++) await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
-        client.send(piece);
-      }
-      await client.finals(1);
-      return client;
-    };
-    const most = await upload(extendedBy(60), extendedBy(40), '0\r\n\r\n');
-    expect(most.responses.finals.map(({ status, body }) => [status, body])).toEqual([
-      [200, String(plain * bytes + fillers + 2)],
-    ]);
-    const whole = rig.upstream.requests.length;
-    const more = await upload(extendedBy(60), extendedBy(41), '0\r\n\r\n');
-    await more.closed();
-    expect(more.responses.finals.map(({ status }) => status)).toEqual([413]);
-    await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
-    expect(rig.upstream.requests).toHaveLength(whole);
-  },
-);
+])('drops chunk extensions up to the limit, and gives 413 for one byte more, in a body %s', async (_, plain, bytes) => {
+  await start(100);
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
+  const chunk = `${paddedSize(bytes)}\r\n${'x'.repeat(bytes)}\r\n`;
+  // Where Node joins chunks, each byte of them may have been one of its own: what that leaves open is filled first.
+  const open = (await detectChunkJoining()) ? 20 * (bytes - 1) * plain : 0;
+  const filler = extendedBy(16_000).repeat(open / 16_000) + (open === 0 ? '' : extendedBy(open % 16_000));
+  const fillers = Math.ceil(open / 16_000);
+  /** Each piece once the one before is read here: the balancer asks for more of one client while it answers another. */
+  const upload = async (...pieces: readonly string[]): Promise<RawClient> => {
+    const client = rig.client();
+    client.methods.push('POST');
+    client.send(request('/', ['Transfer-Encoding: chunked'], 'POST'));
+    for (const piece of [...Array<string>(plain).fill(chunk), filler, ...pieces]) {
+      await until(() => client.socket.writableLength === 0);
+      for (let time = 0; time < 5; time++) await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
+      client.send(piece);
+    }
+    await client.finals(1);
+    return client;
+  };
+  const most = await upload(extendedBy(60), extendedBy(40), '0\r\n\r\n');
+  expect(most.responses.finals.map(({ status, body }) => [status, body])).toEqual([
+    [200, String(plain * bytes + fillers + 2)],
+  ]);
+  const whole = rig.upstream.requests.length;
+  const more = await upload(extendedBy(60), extendedBy(41), '0\r\n\r\n');
+  await more.closed();
+  expect(more.responses.finals.map(({ status }) => status)).toEqual([413]);
+  await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
+  expect(rig.upstream.requests).toHaveLength(whole);
+});
 
-test('a body of 20,000 chunks of a byte without extensions, every other size with zeros in front, cut anywhere: none are seen in it', async () => {
+test('finds no extensions in 20,000 chunks of one byte, despite padded sizes and wherever packets end', async () => {
   // A size whose content has not come counts until it has: it cannot be told from an extension.
   await start(20);
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
@@ -77,7 +74,7 @@ test('a body of 20,000 chunks of a byte without extensions, every other size wit
   expect((await client.finals(2)).map(({ status }) => status)).toEqual([200, 200]);
 });
 
-test('extensions of a chunk: exactly 16 KiB: dropped; one byte more: 413', async () => {
+test('drops 16 KiB of extensions in one chunk, and gives 413 for one byte more', async () => {
   await start(0);
   const extended = (...bytes: readonly number[]) =>
     request(

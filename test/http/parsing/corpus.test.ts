@@ -15,12 +15,12 @@ const oracle = useOracle();
 // `npm run test:all` writes them in pieces, too.
 describeCorpus(segmentations.slice(0, 1));
 
-test('the sizes of the sets: none has shrunk', () => {
+test('no set of the corpus has shrunk', () => {
   expect([corpus.length, hiddenCodings().length, namedInConnection().length]).toEqual([161, 396, 100]);
   expect([knownDiscrepancies.length, parserFixtures.length]).toEqual([72, 140]);
 });
 
-test('the known discrepancies: every one of the 48 of servers and the 24 of proxies is there', () => {
+test('the corpus has all 48 known discrepancies of servers, and all 24 of proxies', () => {
   const numbers = new Set(
     knownDiscrepancies.flatMap(([name]) =>
       name
@@ -35,7 +35,7 @@ test('the known discrepancies: every one of the 48 of servers and the 24 of prox
   expect(all.filter((number) => !numbers.has(number))).toEqual([]);
 });
 
-test('the sets of spellings: as large as those of smuggler, and each spelling of its own', () => {
+test('the corpus has as many distinct spellings as the tool smuggler', () => {
   const sets: readonly (readonly [set: readonly Spelling[], size: number])[] = [
     [usual, 134],
     [doubles, 966],
@@ -47,7 +47,7 @@ test('the sets of spellings: as large as those of smuggler, and each spelling of
   }
 });
 
-test('spellings of the coding, drawn from all: each refused, or read as the strict reader reads it', async () => {
+test('sampled spellings of Transfer-Encoding are refused, or read as the strict reader reads them', async () => {
   const all = spelledMessages([...usual, ...doubles, ...exhaustive]);
   const rng = new Rng(3, 0);
   const tally = { served: 0, refused: 0 };

@@ -9,7 +9,7 @@ const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1_000);
 const perRig = 5_000;
 
 test(
-  `broken requests of a grammar, ${cases} of them: each refused, or forwarded as the strict reader reads it, by both lanes`,
+  `both lanes refuse each of ${cases} generated broken requests, or forward it as the strict reader reads it`,
   async () => {
     let done = 0;
     for (let round = 0; done < cases; round++) {

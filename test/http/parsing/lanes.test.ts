@@ -20,7 +20,7 @@ const handedOver = (): number | undefined => rig.cluster.balancer?.lanes?.handed
 const bodies = (client: Awaited<ReturnType<Rig['ask']>>): readonly string[] =>
   client.responses.finals.map(({ body }) => body);
 
-test('plain requests, one after the other and a hundred at once: all in the fast lane, answered in order', async () => {
+test('serves plain requests in the fast lane and in order, one by one or a hundred at once', async () => {
   const client = await rig.ask(request('/first'));
   client.send(request('/second', ['Content-Length: 2'], 'POST', 'ab'));
   await client.finals(2);
@@ -36,7 +36,7 @@ test('plain requests, one after the other and a hundred at once: all in the fast
   expect(rig.upstream.connections.length).toBeLessThanOrEqual(2);
 });
 
-test('a request in chunks between plain ones, all in one piece: it and what follows in the careful lane, in order', async () => {
+test('moves to the careful lane at a chunked request among pipelined ones, and keeps their order', async () => {
   const chunked = request('/chunked', ['Transfer-Encoding: chunked'], 'POST', '2\r\nab\r\n0\r\n\r\n');
   const client = await rig.ask(request('/before') + chunked + request('/after'));
   await client.finals(3);
@@ -48,7 +48,7 @@ test('a request in chunks between plain ones, all in one piece: it and what foll
   expect(handedOver()).toBe(1);
 });
 
-test('a head that comes in two pieces, and one that comes slowly: both served, the slow one by the careful lane', async () => {
+test('serves a head that arrives in two pieces, and leaves a slow one to the careful lane', async () => {
   const text = request('/halved', ['Content-Length: 4'], 'POST', 'abcd');
   const quick = rig.client();
   quick.methods.push('POST');
@@ -63,7 +63,7 @@ test('a head that comes in two pieces, and one that comes slowly: both served, t
   expect((await slow.finals(1))[0]?.body).toBe('POST /halved');
 });
 
-test('a client that sends ahead without end: waits outside, and is served all the same', async () => {
+test('stops reading from a client that pipelines too much, and still serves all its requests', async () => {
   let respond = (): void => {};
   rig.upstream.script = (got, connection) => {
     respond = () => respondWithTarget(got, connection);
@@ -92,7 +92,7 @@ test.each(['GET', 'POST'])('closes the connection to the worker when the client 
 });
 
 test.each(['fast', 'careful'] as const)(
-  'a client that ends its half behind its request: gets its answer in the %s lane, and the connection ends',
+  'responds to a client that has half-closed in the %s lane, and then closes',
   async (lane) => {
     await rig.close();
     rig = await Rig.start({ welcome: { lane } });
@@ -105,7 +105,7 @@ test.each(['fast', 'careful'] as const)(
   },
 );
 
-test('an answer that its client does not take: held back at the worker', async () => {
+test('holds the worker back while the client does not read its response', async () => {
   const [pieces, piece] = [24, 'x'.repeat(1024 * 1024)];
   const head = (id: string) =>
     `HTTP/1.1 200 OK\r\nlimpet-request: ${id}\r\nContent-Length: ${pieces * piece.length}\r\n\r\n`;
@@ -131,7 +131,7 @@ test('an answer that its client does not take: held back at the worker', async (
   expect(connection?.socket.writableLength).toBe(0);
 });
 
-test('the last answer of a connection, large, to a client that takes it late: all of it', async () => {
+test("delivers all of a connection's large last response to a client that reads it late", async () => {
   const large = 'x'.repeat(16 * 1024 * 1024);
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, large));
   const client = rig.client();
@@ -144,7 +144,7 @@ test('the last answer of a connection, large, to a client that takes it late: al
   expect(client.text.length).toBeGreaterThan(large.length);
 });
 
-test('a worker that closes an idle connection: the next request takes another one', async () => {
+test('uses another connection after the worker has closed an idle one', async () => {
   await rig.ask(request('/first'));
   const [connection] = rig.upstream.connections;
   connection?.socket.destroy();
@@ -152,14 +152,14 @@ test('a worker that closes an idle connection: the next request takes another on
   expect((await rig.ask(request('/second', [], 'POST'))).response?.body).toBe('POST /second');
 });
 
-test('the careful lane alone: nothing is read by the fast one', async () => {
+test('reads nothing in the fast lane if the careful lane is configured', async () => {
   await rig.close();
   rig = await Rig.start({ welcome: { lane: 'careful' } });
   await rig.ask(request('/first'));
   expect(rig.cluster.balancer?.lanes).toEqual({ connections: 0, handedOver: 0 });
 });
 
-test('requests of several users on one connection, with heads of one length: each has its own session, a forged id none', async () => {
+test("finds each user's own session in heads of equal length on one connection, and none for a forged id", async () => {
   const [one = '', other = ''] = [1, 2].map(() => rig.cluster.sessionAt(nodeIdAt(1)));
   const forged = `${one.slice(0, -1)}${one.endsWith('A') ? 'B' : 'A'}`;
   const client = rig.client();
@@ -171,7 +171,7 @@ test('requests of several users on one connection, with heads of one length: eac
   expect([one === other, new Set(rig.upstream.requests.map(idOf)).size, handedOver()]).toEqual([false, 8, 0]);
 });
 
-test('thousands of pipelined requests that each end at once: all answered', async () => {
+test('responds to thousands of pipelined requests that each end at once', async () => {
   await rig.close();
   rig = await Rig.start({ welcome: { lane: 'fast', hasNodes: false } });
   const client = rig.client();
@@ -181,7 +181,7 @@ test('thousands of pipelined requests that each end at once: all answered', asyn
 });
 
 test.each(['fast', 'careful'] as const)(
-  'a pipelined request with faults in its head and its body: refused for the head in the %s lane',
+  'refuses a pipelined request for its head if its body is faulty too, in the %s lane',
   async (lane) => {
     await rig.close();
     rig = await Rig.start({ welcome: { lane } });

@@ -84,7 +84,7 @@ const requestLines = [
   ...['CookjF: a=3', `${'N'.repeat(70)}: 1`],
 ];
 
-test('request heads on one connection: each is what the head builder makes of it, or left to the careful lane if that refuses it', () => {
+test('reads each request head of a connection as the head builder does, and leaves refused ones to the careful lane', () => {
   const rng = new Rng(23, 0);
   const peer = { address: '10.0.0.1', port: 1, isSecure: false };
   const reader = new RequestReader(peer);
@@ -131,7 +131,7 @@ const describeHead = (received: ReceivedHead | string | null): string =>
     (key, value: unknown) => (value instanceof ByteRange ? value.text : key === 'source' ? undefined : value),
   );
 
-test('response heads, some with a wrong byte or cut short: read as the general parser reads them, or left to it', () => {
+test('reads whole, damaged and truncated response heads as the general parser does, or leaves them to it', () => {
   const rng = new Rng(23, 1);
   let read = 0;
   for (let round = 0; round < cases; round++) {

@@ -75,7 +75,7 @@ describe('X-Forwarded-* and Forwarded', () => {
   const relayed = ['x-forwarded-port', 'x-forwarded-anything', 'x-real-ip'];
   const dropped = ['x_forwarded_for', 'x_forwarded_user', 'forwarded'];
 
-  test('from a trusted proxy: client, protocol and host appended to, each on one line; other X-Forwarded-* and X-Real-IP: as they came', async () => {
+  test('of a trusted proxy get client, protocol and host appended, and its other such fields stay as they are', async () => {
     await start({});
     await rig.ask(request('/', spoofed));
     expect(received('x-forwarded-for')).toEqual(['1.1.1.1, 2.2.2.2, 127.0.0.1']);
@@ -85,7 +85,7 @@ describe('X-Forwarded-* and Forwarded', () => {
     expect(dropped.flatMap(received)).toEqual([]);
   });
 
-  test('from anybody else: replaced by what the connection shows', async () => {
+  test('of anybody else are replaced by what the connection shows', async () => {
     await start({ trustProxy: ['10.0.0.0/8', 'linklocal'] });
     await rig.ask(request('/', spoofed));
     expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
@@ -108,7 +108,7 @@ async function send(pieces: readonly string[], client: RawClient = rig.client())
   return client;
 }
 
-describe('PROXY protocol', () => {
+describe('with the PROXY protocol, the balancer', () => {
   const get = request('/p', ['X-Forwarded-For: 9.9.9.9']);
   const headers: readonly [what: string, header: string, client: string][] = [
     ['v1', line, '1.2.3.4'],
@@ -120,7 +120,7 @@ describe('PROXY protocol', () => {
     ['v2 LOCAL', '\r\n\r\n\0\r\nQUIT\n\x20\0\0\0', '9.9.9.9, 127.0.0.1'],
   ];
   for (const [what, header, client] of headers) {
-    test(`${what}: in one packet with the request, byte by byte, and by itself: the app sees ${client}`, async () => {
+    test(`shows the app ${client} for ${what}, however the header is split into packets`, async () => {
       const warned = await start({ proxyProtocol: true });
       for (const pieces of [[header + get], [...(header + get)], [header, get]]) {
         const { responses } = await send(pieces);
@@ -131,7 +131,7 @@ describe('PROXY protocol', () => {
     });
   }
 
-  test("the header of a client that is trusted itself: its X-Forwarded-For is believed, nobody else's", async () => {
+  test('believes X-Forwarded-For only if the header names a client that is trusted itself', async () => {
     await start({ proxyProtocol: true, trustProxy: ['loopback', '1.2.3.4'] });
     await send([line + get]);
     expect(received('x-forwarded-for')).toEqual(['9.9.9.9, 1.2.3.4']);
@@ -139,7 +139,7 @@ describe('PROXY protocol', () => {
     expect(received('x-forwarded-for')).toEqual(['1.2.3.5']);
   });
 
-  test('every request of the connection is of that client; a second header is no request', async () => {
+  test('applies the header to every request of the connection, and refuses a second header', async () => {
     await start({ proxyProtocol: true });
     const client = await send([line + get]);
     await send([get], client);
@@ -159,7 +159,7 @@ describe('PROXY protocol', () => {
     ['one byte too long', binary(four, proxyHeaderBytesMax - 15), `a header of more than ${proxyHeaderBytesMax} bytes`],
   ];
   for (const [what, bytes, why] of refused) {
-    test(`from a trusted proxy: ${what}: closed without an answer, with the reason in the log`, async () => {
+    test(`closes the connection of a trusted proxy without a response, and logs why: ${what}`, async () => {
       const warned = await start({ proxyProtocol: true });
       const client = rig.client();
       client.send(bytes);
@@ -169,7 +169,7 @@ describe('PROXY protocol', () => {
     });
   }
 
-  test('half a header, then the end: told; nothing at all: a look at the port, not told', async () => {
+  test('logs a connection that ends within its header, but not one that has sent nothing', async () => {
     const warned = await start({ proxyProtocol: true });
     const [half, nothing] = [rig.client(), rig.client()];
     nothing.socket.end();
@@ -180,7 +180,7 @@ describe('PROXY protocol', () => {
     expect(warned.map(({ why }) => why)).toEqual(['half a PROXY header']);
   });
 
-  test('a proxy that is set up wrongly: one line for many connections', async () => {
+  test('logs one line for many connections of a misconfigured proxy', async () => {
     const warned = await start({ proxyProtocol: true });
     for (let times = 0; times < 20; times += 1) {
       const client = rig.client();
@@ -190,7 +190,7 @@ describe('PROXY protocol', () => {
     expect(warned).toHaveLength(1);
   });
 
-  test('connections are counted by client, not by proxy; those of the proxy itself are not', async () => {
+  test("counts connections by client, and does not count the proxy's own", async () => {
     await start({ proxyProtocol: true, clientLimits: { ...clientLimitsDefault, addressConnections: 2 } });
     const statusOf = async (header: string): Promise<number | undefined> =>
       (await send([header + get])).responses.finals[0]?.status;
@@ -200,7 +200,7 @@ describe('PROXY protocol', () => {
     for (let times = 0; times < 4; times += 1) expect(await statusOf('PROXY UNKNOWN\r\n')).toBe(200);
   });
 
-  test('connections that wait for their header: exactly as many as may: all are let in; one more: closed and told; a place is free again at once', async () => {
+  test('limits the connections that wait for their header, logs one too many, and reuses a free place at once', async () => {
     const warned = await start({ proxyProtocol: true }, { proxyWaiting: 3 });
     const waiting = [rig.client(), rig.client(), rig.client()];
     await until(() => waiting.every(({ socket }) => !socket.connecting));
@@ -215,7 +215,7 @@ describe('PROXY protocol', () => {
     for (const client of others) expect((await send([line + get], client)).responses.finals[0]?.status).toBe(200);
   });
 
-  test('a client that says nothing behind its header: closed like any silent one, without an answer', async () => {
+  test('closes a connection that is silent after its header, without a response', async () => {
     await start({ proxyProtocol: true, clientLimits: { ...clientLimitsDefault, firstByteMs: 50 } });
     const client = rig.client();
     client.send(line);
@@ -223,7 +223,7 @@ describe('PROXY protocol', () => {
     expect(client.text).toBe('');
   });
 
-  test('from somebody who is not trusted: no header is owed, and none is read', async () => {
+  test('neither expects nor reads a header from an untrusted address', async () => {
     await start({ proxyProtocol: true, trustProxy: ['10.0.0.0/8'] });
     expect((await send([get])).responses.finals[0]?.status).toBe(200);
     expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
@@ -231,12 +231,12 @@ describe('PROXY protocol', () => {
     expect(rig.upstream.requests).toHaveLength(1);
   });
 
-  test('off: a header is no request', async () => {
+  test('refuses a header if the option is off', async () => {
     await start({});
     expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
   });
 
-  test('an upgrade that is not spoken: served, and still of that client', async () => {
+  test("keeps the client's address for a request with an unsupported upgrade", async () => {
     await start({ proxyProtocol: true });
     const h2c = request('/h', ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AA']);
     expect((await send([line + h2c])).responses.finals[0]?.status).toBe(200);
@@ -270,7 +270,7 @@ describe('PROXY protocol in front of TLS', () => {
   }
 
   for (const header of [line, binary(four)]) {
-    test(`${JSON.stringify(header.slice(0, 16))}: precedes the handshake: the app sees the client, and https`, async () => {
+    test(`shows the app the client and https if ${JSON.stringify(header.slice(0, 16))} precedes the handshake`, async () => {
       await start({ proxyProtocol: true, tls });
       const get = request('/t', ['Connection: close', 'X-Forwarded-Proto: http']);
       const both = await Promise.all([ask(header, get), ask(header.replace('1.2.3.4', '1.2.3.5'), get)]);
@@ -281,14 +281,14 @@ describe('PROXY protocol in front of TLS', () => {
     });
   }
 
-  test('an upgrade that is not spoken, over TLS: served as a plain request', async () => {
+  test('serves an unsupported upgrade as a plain request', async () => {
     await start({ proxyProtocol: true, tls });
     const h2c = request('/h', ['Connection: Upgrade, close', 'Upgrade: h2c']);
     expect(await ask(line, h2c)).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
     expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
   });
 
-  test('HTTP/2: every stream is of that client; the health path is answered there, too', async () => {
+  test("gives every HTTP/2 stream the client's address, and serves the health path there too", async () => {
     await start({ proxyProtocol: true, tls, http2: true, healthPath: '/healthz' });
     const { socket } = rig.client();
     socket.removeAllListeners('data').pause();
@@ -305,18 +305,18 @@ describe('PROXY protocol in front of TLS', () => {
     session.destroy();
   });
 
-  test('a handshake without a header: closed, with the reason in the log', async () => {
+  test('closes a connection whose handshake has no header before it, and logs why', async () => {
     const warned = await start({ proxyProtocol: true, tls });
     expect(await ask('', request('/t'))).toBe('');
     expect(warned.map(({ why }) => why)).toEqual(['no PROXY header']);
   });
 });
 
-describe('health path', () => {
+describe('the health path', () => {
   const paths = ['/healthz', '/healthz?verbose=1'];
   const askAt = (path: string, method = 'GET', lines: readonly string[] = []) => rig.ask(request(path, lines, method));
 
-  test('a node is ready: 200 to GET and HEAD, with nothing about the nodes; no worker sees it', async () => {
+  test('gives 200 to GET and HEAD if a node is ready, without naming nodes or asking a worker', async () => {
     await start({ healthPath: '/healthz' });
     for (const path of paths) {
       for (const method of ['GET', 'HEAD']) {
@@ -333,7 +333,7 @@ describe('health path', () => {
     expect(rig.upstream.requests).toEqual([]);
   });
 
-  test('another method: 405 with what is allowed; an upgrade: answered like a plain request', async () => {
+  test('gives 405 with Allow to other methods, and treats an upgrade as a plain request', async () => {
     await start({ healthPath: '/healthz' });
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) {
       const { response } = await askAt('/healthz', method);
@@ -344,7 +344,7 @@ describe('health path', () => {
     expect(rig.upstream.requests).toEqual([]);
   });
 
-  test("another path, however alike, and every path without the option: the app's", async () => {
+  test('leaves similar paths to the app, and all paths if the option is not set', async () => {
     await start({ healthPath: '/healthz' });
     const others = ['/healthz/', '//healthz', '/HEALTHZ', '/healthz%20', '/x/../healthz', '/healthzz'];
     for (const path of others) await askAt(path);
@@ -355,7 +355,7 @@ describe('health path', () => {
     expect(rig.upstream.requests).toHaveLength(1);
   });
 
-  test('no node is ready: 503 at once', async () => {
+  test('gives 503 at once if no node is ready', async () => {
     await start({ healthPath: '/healthz' });
     rig.cluster.publishWithout([nodeIdAt(1)]);
     const client = rig.client();
@@ -366,7 +366,7 @@ describe('health path', () => {
     expect(rig.upstream.requests).toEqual([]);
   });
 
-  test('while it stops: 503 on a connection that is still open, and then its end', async () => {
+  test('gives 503 on an open connection during a stop, and then closes it', async () => {
     await start({ healthPath: '/healthz' });
     const client = await send([request('/healthz')]);
     rig.cluster.balancer?.stop(10_000);

@@ -42,7 +42,7 @@ async function ask(client: RawClient, lines: readonly string[] = [], method = 'G
 }
 
 test.each(['fast', 'careful', 'pool'] as const)(
-  'sign-in by connection, %s: it holds for all requests of its client, long bodies and HEAD too, and for nobody else, whatever comes first',
+  'keeps an authenticated connection for all requests of its client, long bodies and HEAD too, and for nobody else: %s',
   async (way) => {
     rig = await start[way]();
     rig.upstream.script = signIn;

@@ -27,7 +27,7 @@ async function expectNothingServed(ask: () => Promise<unknown>): Promise<void> {
   expect(rig.upstream.requests.map(({ target }) => target)).toEqual(['/next']);
 }
 
-test('a client that has reset its connection before it is looked at: nothing of it is served', async () => {
+test('runs no request of a client that has reset its connection before it is accepted', async () => {
   rig = await Rig.start();
   const attack = `const socket = require('node:net').connect(${rig.port}, '127.0.0.1', () =>
     socket.write(${JSON.stringify(unseen)}, () => socket.resetAndDestroy()))`;
@@ -39,30 +39,33 @@ test('a client that has reset its connection before it is looked at: nothing of 
 test.each([
   ['http/1.1', Buffer.from(unseen, 'latin1')],
   ['h2', Buffer.concat([preface, headers(1, fieldsOf('POST', '/admin/delete'))])],
-] as const)('one that has reset it by the end of its handshake, %s: the same', async (protocol, sent) => {
-  rig = await startHttp2Rig();
-  const raw = connect({ port: rig.port, host: '127.0.0.1' });
-  raw.on('error', () => {});
-  const held: Buffer[] = [];
-  let hasGreeted = false;
-  const carrier = new Duplex({
-    read() {},
-    write(chunk: Buffer, _encoding, done) {
-      if (hasGreeted) held.push(chunk);
-      else raw.write(chunk);
-      hasGreeted = true;
-      done();
-    },
-  });
-  raw.on('data', (chunk: Buffer) => carrier.push(chunk));
-  const secure = connectTls({ socket: carrier, rejectUnauthorized: false, ALPNProtocols: [protocol] });
-  secure.on('error', () => {});
-  await new Promise<void>((resolve) => secure.once('secureConnect', () => resolve()));
-  await new Promise<void>((resolve) => secure.write(sent, () => resolve()));
-  await until(() => held.length > 1);
-  raw.write(Buffer.concat(held));
-  raw.resetAndDestroy();
-  const session = connectHttp2(rig.port);
-  await expectNothingServed(() => ask(session, { ':path': '/next' }));
-  session.destroy();
-});
+] as const)(
+  'runs no request of a client that has reset its connection by the end of the TLS handshake: %s',
+  async (protocol, sent) => {
+    rig = await startHttp2Rig();
+    const raw = connect({ port: rig.port, host: '127.0.0.1' });
+    raw.on('error', () => {});
+    const held: Buffer[] = [];
+    let hasGreeted = false;
+    const carrier = new Duplex({
+      read() {},
+      write(chunk: Buffer, _encoding, done) {
+        if (hasGreeted) held.push(chunk);
+        else raw.write(chunk);
+        hasGreeted = true;
+        done();
+      },
+    });
+    raw.on('data', (chunk: Buffer) => carrier.push(chunk));
+    const secure = connectTls({ socket: carrier, rejectUnauthorized: false, ALPNProtocols: [protocol] });
+    secure.on('error', () => {});
+    await new Promise<void>((resolve) => secure.once('secureConnect', () => resolve()));
+    await new Promise<void>((resolve) => secure.write(sent, () => resolve()));
+    await until(() => held.length > 1);
+    raw.write(Buffer.concat(held));
+    raw.resetAndDestroy();
+    const session = connectHttp2(rig.port);
+    await expectNothingServed(() => ask(session, { ':path': '/next' }));
+    session.destroy();
+  },
+);

@@ -41,12 +41,12 @@ describe.each(['fast', 'careful'] as const)('external upstream, %s lane', (lane)
     [kept.replace('1.1', '1.0'), 2],
     [`${kept.replace('1.1', '1.0')}\r\nConnection: Keep-Alive`, 1],
     ['HTTP/1.1 204 No Content\r\nContent-Length: 5', 2],
-  ])('responses with %j: two requests take %i connections', async (head, connections) => {
+  ])('serves two requests whose responses have %j over %i connections', async (head, connections) => {
     expect(await countConnections(lane, request('/first'), head)).toBe(connections);
   });
 
   test.each([request('/', [], 'HEAD'), request('/', ['Content-Length: 2'], 'GET', 'ab')])(
-    'after %j: a new connection',
+    'gets a new connection after %j',
     async (first) => {
       expect(await countConnections(lane, first, kept)).toBe(2);
     },
@@ -57,13 +57,16 @@ test.each([
   [empty, 1_500, 2],
   [kept, 1_500, 1],
   [kept, 58_000, 2],
-])('external upstream: %j, then idle for %i ms: %i connections', async (head, idleMs, connections) => {
-  const now = performance.now.bind(performance);
-  const wait = () => void vi.spyOn(performance, 'now').mockImplementation(() => now() + idleMs);
-  expect(await countConnections('fast', request('/first'), head, wait)).toBe(connections);
-});
+])(
+  'after the response %j and %i idle ms, an external upstream has had %i connections',
+  async (head, idleMs, connections) => {
+    const now = performance.now.bind(performance);
+    const wait = () => void vi.spyOn(performance, 'now').mockImplementation(() => now() + idleMs);
+    expect(await countConnections('fast', request('/first'), head, wait)).toBe(connections);
+  },
+);
 
-test('external upstream by host name: resolved, and answers', async () => {
+test('reaches an external upstream by its host name', async () => {
   rig = await Rig.startPool({ lane: 'fast' }, 'localhost');
   expect((await rig.ask(request('/named'))).response?.body).toBe('GET /named');
 });

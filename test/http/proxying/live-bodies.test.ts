@@ -22,7 +22,7 @@ test.each([
   ['fast', 'chunks'],
   ['pool', 'length'],
   ['pool', 'chunks'],
-] as const)('a live body, %s, by %s: each piece reaches the app before the next is sent', async (way, by) => {
+] as const)('forwards each piece of a live body before the next is sent (%s, framed by %s)', async (way, by) => {
   rig = way === 'pool' ? await Rig.startPool() : await Rig.start({ welcome: { lane: way } });
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
   const { line, piece, end } = framings[by];
@@ -36,7 +36,7 @@ test.each([
   expect((await client.finals(1))[0]?.body).toBe('onetwosix');
 });
 
-test('a live PUT whose connection breaks: sent again from its first byte, while it is still coming', async () => {
+test('retries a PUT from its first byte if its connection breaks while the body still arrives', async () => {
   rig = await Rig.startPool();
   const client = rig.client();
   client.send(request('/live', ['Content-Length: 9'], 'PUT', 'one'));

@@ -34,7 +34,7 @@ const placeOf = (response: ReadResponse | undefined) => [
   ...valuesOf(response?.fields ?? [], 'location'),
 ];
 
-describe('redirect', () => {
+describe('the redirect port', () => {
   test.each([
     ['a', '/', 'https://a:8443/'],
     ['a.example:80', '/a//b?c=%2e&d=http://b/', 'https://a.example:8443/a//b?c=%2e&d=http://b/'],
@@ -42,14 +42,14 @@ describe('redirect', () => {
     ['[::1]:80', '/', 'https://[::1]:8443/'],
     ['[::1]', '/', 'https://[::1]:8443/'],
     ['a', 'http://b.example/c', 'https://b.example:8443/c'],
-  ])('Host %s, %s: 308 to %s', async (host, target, place) => {
+  ])('redirects Host %s and the target %s with 308 to %s', async (host, target, place) => {
     for (const method of ['GET', 'HEAD', 'DELETE']) {
       const [response] = await ask(`${method} ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
       expect(placeOf(response)).toEqual([308, place]);
     }
   });
 
-  test('a POST: 308, its body goes nowhere; an upgrade: the same', async () => {
+  test('redirects a POST and an upgrade with 308, and forwards no body', async () => {
     expect(placeOf((await ask(request('/a', ['Content-Length: 3'], 'POST', 'abc')))[0])).toEqual([
       308,
       'https://a:8443/a',
@@ -59,17 +59,17 @@ describe('redirect', () => {
     expect(placeOf((await ask(request('/ws', upgrade)))[0])).toEqual([308, 'https://a:8443/ws']);
   });
 
-  test('several on one connection: each in its turn', async () => {
+  test('responds to several requests of one connection in order', async () => {
     const responses = await ask(request('/1') + request('/2') + request('/3'), 3);
     expect(responses.map(placeOf)).toEqual([1, 2, 3].map((at) => [308, `https://a:8443/${at}`]));
   });
 
-  test('the health path: answered here, whoever asks may not know of TLS', async () => {
+  test('serves the health path itself, for checkers without TLS', async () => {
     expect(placeOf((await ask(request('/healthz')))[0])).toEqual([200]);
     expect(placeOf((await ask(request('/healthz/a')))[0])).toEqual([308, 'https://a:8443/healthz/a']);
   });
 
-  test('X-Forwarded-Host and the like: choose nothing', async () => {
+  test('ignores X-Forwarded-Host and similar fields', async () => {
     const lines = ['X-Forwarded-Host: b', 'Forwarded: host=b', 'X-Forwarded-Port: 1', 'X-Original-URL: /b'];
     expect(placeOf((await ask(request('/a', lines)))[0])).toEqual([308, 'https://a:8443/a']);
   });
@@ -83,7 +83,7 @@ describe('redirect', () => {
     ['a blank', 'GET / HTTP/1.1\r\nHost: a b\r\n\r\n'],
     ['an absolute target with userinfo', 'GET http://a@b/ HTTP/1.1\r\nHost: a\r\n\r\n'],
     ['no HTTP', '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n'],
-  ])('%s: 400, and no place named', async (_, text) => {
+  ])('responds with 400 and no Location: %s', async (_, text) => {
     expect(placeOf((await ask(text))[0])).toEqual([400]);
   });
 });

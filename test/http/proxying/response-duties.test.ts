@@ -124,7 +124,7 @@ describe('the balancer', () => {
     }
   });
 
-  test('a head of an answer: exactly the limit: relayed; one byte more: 502', async () => {
+  test('relays a response head of exactly the limit, and gives 502 for one byte more', async () => {
     const bytesOf = (head: string): number => head.length - head.indexOf('\r\n') - '\r\n\r\n'.length;
     for (const [more, status] of [
       [0, 200],

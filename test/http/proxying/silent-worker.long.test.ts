@@ -23,7 +23,7 @@ afterAll(async () => {
 test.each([
   ['a short body', 3],
   ['a body too long to be kept', 100_000],
-])('a worker that takes a POST with %s and stays silent: waited for, then 504, once', async (_, length) => {
+])('waits for a worker that is silent after a POST with %s, and then gives 504 without a retry', async (_, length) => {
   rig.upstream.forget();
   rig.upstream.script = () => {};
   const client = rig.client();

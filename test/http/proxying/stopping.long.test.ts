@@ -49,8 +49,8 @@ async function stall(): Promise<RawClient> {
   return client;
 }
 
-describe('stop: HTTP/1', () => {
-  test('an answer that its worker is done with and its client has not taken: the balancer stays, the client gets all of it, and it ends', async () => {
+describe('a stopping balancer with HTTP/1', () => {
+  test('stays until the client has read a response that the worker has finished', async () => {
     rig = await Rig.start();
     const client = await stall();
     const begun = rig.upstream.requests.length;
@@ -66,14 +66,14 @@ describe('stop: HTTP/1', () => {
     await until(() => rig.cluster.ended.length === 1);
   });
 
-  test('a client that never takes it: the balancer ends when its grace is over', async () => {
+  test('ends after its grace period if the client never reads its response', async () => {
     rig = await Rig.start();
     await stall();
     rig.cluster.balancer?.stop(1_000);
     await until(() => rig.cluster.ended.length === 1);
   });
 
-  test('a request whose body is still coming: the balancer stays, and answers it', async () => {
+  test('stays for a request whose body still arrives, and responds to it', async () => {
     rig = await Rig.start();
     const client = rig.client();
     client.methods.push('POST');
@@ -87,7 +87,7 @@ describe('stop: HTTP/1', () => {
     await until(() => rig.cluster.ended.length === 1);
   });
 
-  test('an answer to an upgrade that is not taken: the balancer stays, and the client gets all of it', async () => {
+  test('stays until the client has read the refusal of an upgrade', async () => {
     rig = await Rig.start();
     const large = 'x'.repeat(16 * 1024 * 1024);
     let isSent = false;
@@ -115,8 +115,8 @@ describe('stop: HTTP/1', () => {
   });
 });
 
-describe('stop: tunnels', () => {
-  test('an open tunnel: does not keep the balancer', async () => {
+describe('a stopping balancer with tunnels', () => {
+  test('does not wait for an open tunnel', async () => {
     rig = await Rig.start();
     await openTunnel(rig);
     // Longer than this test may take.
@@ -126,8 +126,8 @@ describe('stop: tunnels', () => {
   });
 });
 
-describe('stop: HTTP/2', () => {
-  test('an answer that its worker is done with and its client has not taken: the balancer stays, the client gets all of it, and it ends', async () => {
+describe('a stopping balancer with HTTP/2', () => {
+  test('stays until the client has read a response that the worker has finished', async () => {
     rig = await startHttp2Rig();
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const client = await FrameClient.open(rig.port);

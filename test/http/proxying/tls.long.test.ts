@@ -100,7 +100,7 @@ test.each([
   ['www.two.example', 'two.example'],
   ['elsewhere.example', 'one.example'],
   [undefined, 'one.example'],
-])('tls: a client that asks for %s gets the certificate of %s', async (asked, given) => {
+])('gives a client that asks for %s the certificate of %s', async (asked, given) => {
   expect(await nameFor(asked)).toBe(given);
 });
 

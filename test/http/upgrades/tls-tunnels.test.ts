@@ -48,7 +48,7 @@ function tlsClient(text: string): { readonly socket: TLSSocket; text: string; is
 
 const isRest = (text: string) => (): boolean => worker?.rest === text;
 
-test('tls tunnel: bytes both ways, early ones too; the client ends its half: the worker is heard on', async () => {
+test("a TLS tunnel carries bytes both ways, early ones too, and the worker's after the client has half-closed", async () => {
   const client = tlsClient(`${handshake()}early;`);
   await until(() => client.text === opened);
   const large = '\x00\xff\r\n'.repeat(200_000);
@@ -62,7 +62,7 @@ test('tls tunnel: bytes both ways, early ones too; the client ends its half: the
   await until(() => worker?.isClosed === true);
 });
 
-test('tls tunnel: the worker ends its half: the client is heard on', async () => {
+test("a TLS tunnel carries the client's bytes after the worker has half-closed", async () => {
   const client = tlsClient(handshake());
   await until(() => client.text === opened);
   worker?.socket.end('bye', 'latin1');
@@ -74,7 +74,7 @@ test('tls tunnel: the worker ends its half: the client is heard on', async () =>
   await until(() => client.isClosed && worker?.isClosed === true);
 });
 
-test('tls tunnel: the client is gone without a word: its worker is told, and the next one is served', async () => {
+test('a TLS tunnel ends at the worker when its client vanishes, and the next client is served', async () => {
   const client = tlsClient(handshake());
   await until(() => client.text === opened);
   if (worker !== null) (worker as UpstreamConnection).socket.allowHalfOpen = false;
@@ -84,7 +84,7 @@ test('tls tunnel: the client is gone without a word: its worker is told, and the
   await until(() => next.text === opened);
 });
 
-test('tls upgrade: refused, with bytes behind it: the answer, the end, and nothing of them at the worker', async () => {
+test('a refused upgrade over TLS gets its response and is closed, and no byte behind it reaches the worker', async () => {
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'no', [], '403 Forbidden'));
   const before = rig.upstream.bytes.length;
   const client = tlsClient(handshake() + request('/smuggled').repeat(1_000));

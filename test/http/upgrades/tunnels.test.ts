@@ -32,8 +32,8 @@ const odd =
 /** What has come behind the 101. */
 const heard = ({ client }: Tunnel): string => client.text.slice(opened.length);
 
-describe('bytes', () => {
-  test('tunnel: any bytes, both ways: as they are, whatever they look like', async () => {
+describe('a tunnel', () => {
+  test('carries any bytes both ways unchanged', async () => {
     const tunnel = await openTunnel(rig);
     const before = rig.upstream.requests.length;
     tunnel.client.send(odd.repeat(3));
@@ -45,7 +45,7 @@ describe('bytes', () => {
 
   const flood = odd.repeat(30_000);
   test.each(['client', 'worker'] as const)(
-    'tunnel: the %s reads slowly: the other is held back, and no byte is lost',
+    'holds the sender back while the %s reads slowly, and loses no byte',
     async (slow) => {
       const tunnel = await openTunnel(rig);
       const [from, to] = slow === 'client' ? [tunnel.worker, tunnel.client] : [tunnel.client, tunnel.worker];
@@ -61,8 +61,8 @@ describe('bytes', () => {
   );
 });
 
-describe('ends', () => {
-  test('tunnel: the client ends its half: the worker learns it behind the last byte, and is heard on', async () => {
+describe('a tunnel that ends', () => {
+  test("passes the client's half-close on after its last byte, and still carries the worker's bytes", async () => {
     const tunnel = await openTunnel(rig);
     tunnel.client.socket.end('last words', 'latin1');
     await ended(tunnel.worker);
@@ -76,7 +76,7 @@ describe('ends', () => {
     await until(() => tunnel.worker.isClosed);
   });
 
-  test('tunnel: the worker ends its half: the client learns it behind the last byte, and is heard on', async () => {
+  test("passes the worker's half-close on after its last byte, and still carries the client's bytes", async () => {
     const tunnel = await openTunnel(rig);
     tunnel.worker.socket.end('last words', 'latin1');
     await ended(tunnel.client);
@@ -90,7 +90,7 @@ describe('ends', () => {
     await tunnel.client.closed();
   });
 
-  test('tunnel: both end at once: both hear all, and all is closed', async () => {
+  test('delivers all bytes and closes if both sides end at once', async () => {
     const tunnel = await openTunnel(rig);
     tunnel.client.socket.end('one', 'latin1');
     tunnel.worker.socket.end('two', 'latin1');
@@ -99,7 +99,7 @@ describe('ends', () => {
     expect([tunnel.worker.rest, heard(tunnel)]).toEqual(['one', 'two']);
   });
 
-  test('tunnel: the worker closes behind a lot, before the client has read it: it reads it all', async () => {
+  test('delivers all that the worker has sent before it closed, although the client reads late', async () => {
     const tunnel = await openTunnel(rig);
     const much = odd.repeat(10_000);
     tunnel.client.socket.allowHalfOpen = false;
@@ -111,7 +111,7 @@ describe('ends', () => {
     expect(heard(tunnel) === much).toBe(true);
   });
 
-  test('tunnel: one client of several resets: its tunnel ends at the worker, the others go on', async () => {
+  test("by a client's reset is closed at the worker, and other tunnels go on", async () => {
     const tunnels = [await openTunnel(rig), await openTunnel(rig), await openTunnel(rig)] as const;
     tunnels[1].worker.socket.allowHalfOpen = false;
     // In the middle of bytes both ways.
@@ -125,7 +125,7 @@ describe('ends', () => {
     }
   });
 
-  test('tunnel: one of several is closed by the worker with bytes unread: that one ends, the others go on', async () => {
+  test("by a worker's close with unread bytes leaves other tunnels open", async () => {
     const tunnels = [await openTunnel(rig), await openTunnel(rig)] as const;
     tunnels[0].client.socket.allowHalfOpen = false;
     tunnels[0].worker.socket.pause();
@@ -141,8 +141,8 @@ describe('ends', () => {
   });
 });
 
-describe('time', () => {
-  test('upgrade: a worker silent for as long as a 101 may take: waited for; a millisecond more: 504, and it is left', async () => {
+describe('over time, the balancer', () => {
+  test('waits for a 101 up to the limit, and gives 504 a millisecond later', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     rig.upstream.script = () => {};
     const client = rig.client();
@@ -158,7 +158,7 @@ describe('time', () => {
     await until(() => rig.upstream.connections.at(-1)?.isClosed === true);
   });
 
-  test('tunnel: idle for a day: no deadline of a request ends it', async () => {
+  test('keeps a tunnel that is idle for a day', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const { client, worker } = await openTunnel(rig);
     vi.advanceTimersByTime(86_400_000);
@@ -168,7 +168,7 @@ describe('time', () => {
     await until(() => client.text.endsWith('so am I'));
   });
 
-  test('tunnel: idle: the kernel will ask whether the host of the client is still there', async () => {
+  test('has TCP keep-alive probe the client of an idle tunnel', async () => {
     const { client } = await openTunnel(rig);
     const { localPort = 0 } = client.socket;
     const hex = (port: number) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`;
@@ -183,7 +183,7 @@ describe('time', () => {
   });
 });
 
-test('tunnel: a client takes nothing for as long as it may: its tunnel is cut at both ends, an idle one beside it is not', async () => {
+test('cuts a tunnel at both ends if its client reads nothing for too long, and keeps an idle one', async () => {
   const strict = await Rig.start({ welcome: { clientLimits: { ...clientLimitsDefault, writeStallMs: 200 } } });
   const idle = await openTunnel(strict);
   const stalled = await openTunnel(strict);
@@ -200,7 +200,7 @@ test('tunnel: a client takes nothing for as long as it may: its tunnel is cut at
   await strict.close();
 });
 
-test('tunnels: more of a session than it may have requests: each is open, and its requests are served beside them', async () => {
+test("does not count a session's tunnels against its limit of requests", async () => {
   const clientLimits = { ...clientLimitsDefault, sessionRequests: 2 };
   const strict = await Rig.start({ welcome: { clientLimits, deadlineMs: 200 } });
   const cookie = `Cookie: JSESSIONID=${strict.cluster.sessionAt(nodeIdAt(1))}`;
@@ -218,7 +218,7 @@ test('tunnels: more of a session than it may have requests: each is open, and it
   await strict.close();
 });
 
-test('upgrades: three at once, answered in another order: each client gets its own tunnel', async () => {
+test('gives three parallel upgrades their own tunnels, although the worker responds in another order', async () => {
   const responses: (() => void)[] = [];
   rig.upstream.script = (got, connection) => {
     connection.isTunnel = true;
@@ -231,8 +231,8 @@ test('upgrades: three at once, answered in another order: each client gets its o
   for (const { target, client } of clients) await until(() => client.text === opened + target);
 });
 
-describe('bound', () => {
-  test('upgrades on their way and tunnels: exactly as many as may be: opened; one more: 503 with Retry-After, nothing sent; when one closes, the next is opened', async () => {
+describe('the limit on tunnels', () => {
+  test('counts pending upgrades too, gives one more 503 with Retry-After, and admits the next when one closes', async () => {
     const bound = await Rig.start({ bounds: { tunnels: 3 } });
     try {
       const tunnels = [await openTunnel(bound), await openTunnel(bound)];

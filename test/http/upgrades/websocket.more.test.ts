@@ -25,7 +25,7 @@ const opened = (socket: WebSocket): Promise<void> =>
     socket.once('error', reject);
   });
 
-test('websocket: an app that knows no errors, clients reset before and after the 101: no node dies of them', async () => {
+test('no node of an app without error listeners dies when clients reset before or after the 101', async () => {
   const cluster = await startCluster({ app: bareUpgradeApp, nodes: 2 });
   const before = await cluster.settled();
   const { hostname, port } = new URL(cluster.url);
@@ -46,7 +46,7 @@ test('websocket: an app that knows no errors, clients reset before and after the
   expect((await cluster.settled()).nodes.map(({ pid }) => pid)).toEqual(before.nodes.map(({ pid }) => pid));
 });
 
-test('websocket: socket.io polls first and upgrades then, over two nodes: each client stays on its node', async () => {
+test('each socket.io client stays at its node when it polls first and then upgrades', async () => {
   const cluster = await startCluster({ app: socketIoApp, nodes: 2 });
   const nodesSeen = new Set<string>();
   for (let round = 0; round < 12 || (nodesSeen.size < 2 && round < 30); round += 1) {
@@ -81,7 +81,7 @@ describe('an app with an echo', () => {
     cluster = await startClusterForFile({ nodes: 3 });
   });
 
-  test('websocket: an echo of 1,000 messages: every one comes back, in order', async () => {
+  test('returns 1,000 messages in order', async () => {
     const client = new Client(cluster.url);
     await client.post('/api/counter');
     const socket = new WebSocket(webSocketUrl(cluster.url), { headers: { cookie: client.cookieHeader } });
@@ -96,7 +96,7 @@ describe('an app with an echo', () => {
     client.close();
   });
 
-  test('websocket: clients reset before the 101: no process dies, the next one is served', async () => {
+  test('loses no process when clients reset before the 101, and serves the next client', async () => {
     const before = await cluster.settled();
     const { hostname, port } = new URL(cluster.url);
     for (let round = 0; round < 50; round += 1) {
@@ -117,7 +117,7 @@ describe('an app with an echo', () => {
     expect(after.balancers).toEqual(before.balancers);
   });
 
-  test('websocket: 1,000 open on two nodes while a third is killed: none of them notices', async () => {
+  test('keeps 1,000 WebSockets on two nodes open while a third node is killed', async () => {
     const clients = await clientsAwayFrom('n2', cluster.url, 12);
     const notices: string[] = [];
     const echoes: string[][] = [];

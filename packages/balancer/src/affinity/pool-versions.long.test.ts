@@ -53,7 +53,7 @@ describe.each([
   ['a learnt cookie', [learn]],
   ['routes in session ids, else a learnt cookie', [route, learn]],
 ])('versions of a pool with %s', (_, ways) => {
-  test('1,000 users, 5 % canary: a canary upstream dies, the configuration is another: each is where he was drawn to', () => {
+  test('keeps 1,000 users at their versions when an upstream of a 5 % canary dies and the configuration changes', () => {
     const site = open(ways);
     const users = browsers(1_000);
     const drawn = new Map(users.map((user) => [user, versionAt(site.visit(user))]));
@@ -79,7 +79,7 @@ describe.each([
     expect(browsers(200).filter((user) => versionAt(site.visit(user)) === 'v2')).toEqual([]);
   });
 
-  test('recall: no requests go to the version any more, and nobody goes back when it is open again', () => {
+  test('sends no request to a recalled version, and nobody back when it opens again', () => {
     const site = open(ways, { versions: sharing(50) });
     const users = browsers(100);
     for (const user of users) site.visit(user);
@@ -90,7 +90,7 @@ describe.each([
     expect(users.map((user) => site.visit(user))).toEqual(homes);
   });
 
-  test('a link: to a version and to one upstream, and home to where he was', () => {
+  test('follows a link to a version or an upstream, and back to the former upstream', () => {
     const site = open(ways, { versions: sharing(0) });
     const [user = new Browser(), other = new Browser()] = browsers(2);
     const home = site.visit(user);
@@ -114,7 +114,7 @@ describe.each([
     expect(site.visit(user)).toBe(next);
   });
 
-  test('a link to what an operator has taken out leads nowhere; who is there when that happens goes home for good', () => {
+  test('a link to a withdrawn target is not followed, and users who were there return to their former upstream for good', () => {
     const site = open(ways, { versions: sharing(0) });
     const [user = new Browser()] = browsers(1);
     site.visit(user);
@@ -130,7 +130,7 @@ describe.each([
   });
 });
 
-test('versions of a pool: a new user names one, by header or cookie: he gets it, and keeps it without naming it', () => {
+test('gives a new user the version that a header or cookie names, and keeps the user there without it', () => {
   const site = open([insert], { versions: sharing(0) });
   const named = new Browser('192.0.2.1', { 'user-agent': 'a', 'x-version': 'v2' });
   const other = new Browser('192.0.2.1', { 'user-agent': 'a' });
@@ -145,7 +145,7 @@ test('versions of a pool: a new user names one, by header or cookie: he gets it,
   expect(versionAt(site.visit(byCookie))).toBe('v2');
 });
 
-test('versions of a pool: none of one can take its users: the other does, and the choice says so', () => {
+test('uses the other version if no upstream of one can serve, and says so in the choice', () => {
   const site = open([insert], { versions: sharing(100) });
   const [user = new Browser(), newClient = new Browser(), late = new Browser()] = browsers(3);
   expect(versionAt(site.visit(user))).toBe('v2');
@@ -167,7 +167,7 @@ test('versions of a pool: none of one can take its users: the other does, and th
   expect(site.send(late).choice).toMatchObject({ name: 'n1', strayedFrom: null });
 });
 
-test('versions of a pool: by arithmetic: who names a version gets it, always the same upstream of it, and nobody else does', () => {
+test('under a hash, gives a version only to those who name it, and always the same upstream of it', () => {
   const byTenant = open([{ kind: 'hash', of: 'query', name: 't' }], { versions: sharing(0) });
   const named = new Browser('192.0.2.1', { 'x-version': 'v2' });
   const tenants = Array.from({ length: 50 }, (_, tenant) => `/?t=${tenant}`);
@@ -177,7 +177,7 @@ test('versions of a pool: by arithmetic: who names a version gets it, always the
   expect([visitAll(new Browser()), visitAll(named)]).toEqual([homes, canaries]);
 });
 
-test('versions of a pool: first requests to several balancers: each browser sees one, and each version gets its share', () => {
+test('gives each browser one version, and each version its share, when first requests reach several balancers', () => {
   const together = open([insert], { versions: sharing(20), balancers: 3 });
   for (const _ of [1, 2]) together.addBalancer();
   const first = Array.from({ length: 500 }, (_, at) => {

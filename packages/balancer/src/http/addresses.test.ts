@@ -101,7 +101,7 @@ test.each([
   ['::ffff:203.0.113.77', 128, 'ipv6'],
   ['::1', 128, 'ipv6'],
 ] as const)(
-  'trust in %s with every prefix length: IPv4 addresses match as in a BlockList',
+  'trusts the same IPv4 addresses as a BlockList for %s with every prefix length',
   (network, bitsMax, family) => {
     const neighbours = Array.from({ length: 32 }, (_, bit) =>
       [24, 16, 8, 0].map((shift) => ((0xcb00714d ^ (1 << bit)) >>> shift) & 255).join('.'),

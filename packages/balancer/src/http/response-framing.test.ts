@@ -20,7 +20,7 @@ test.each([
   ['chunks twice', 'GET', 200, [], ['chunked', 'chunked'], fault('its Transfer-Encoding is not the one word chunked')],
   ['anything behind HEAD', 'HEAD', 200, ['5', '6'], ['gzip'], { kind: 'none' }],
   ['anything in a 304', 'GET', 304, ['5'], ['chunked'], { kind: 'none' }],
-] as const)('framing of an answer: %s', (_, method, status, lengths, codings, framing) => {
+] as const)('decides the framing of a response: %s', (_, method, status, lengths, codings, framing) => {
   expect(frameResponse(method, status, lengths, codings)).toEqual(framing);
 });
 

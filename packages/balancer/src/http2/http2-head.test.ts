@@ -61,14 +61,14 @@ describe('an invalid HTTP/2 head', () => {
     ['a path with a space', replaced(':path', '/ HTTP/1.1')],
     ['a path with a line break', replaced(':path', '/\r\n')],
     ['an address as path', replaced(':path', 'http://b/')],
-  ])('%s', (_, list) => {
+  ])('is refused: %s', (_, list) => {
     expect(read(list)).toMatchObject({ kind: 'refused', code: 'LIMPET_BAD_REQUEST' });
   });
 
   test.each([
     ['CONNECT', 'LIMPET_METHOD'],
     ['BREW', 'LIMPET_METHOD_UNKNOWN'],
-  ])('%s', (method, code) => {
+  ])('is refused: %s', (method, code) => {
     expect(read(replaced(':method', method))).toMatchObject({ kind: 'refused', code });
   });
 });

@@ -2,7 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { createLog } from './log.ts';
 
-test('log: the disk is full: the line is lost, the balancer goes on', ({ skip }) => {
+test('drops a line and goes on if the disk is full', ({ skip }) => {
   skip(process.platform !== 'linux', 'only Linux has /dev/full');
   const fd = openSync('/dev/full', 'w');
   const log = createLog(fd);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { AffinityMissLog } from './affinity-miss-log.ts';
 
 test.each(['upstreams', 'nodes'] as const)(
-  'broken stickiness, %s: names that only cookies know are told of once, however many there are',
+  'logs broken stickiness once for any number of names that only cookies know: %s',
   (kind) => {
     const told: object[] = [];
     const broken = new AffinityMissLog({ debug: () => {}, warn: (fields: object) => void told.push(fields) });

@@ -25,7 +25,7 @@ test("does not pass on an upstream's not-executed if another may have run the re
 });
 
 test.each(['fast', 'careful'] as const)(
-  'pool, %s lane: a program gets the client as it is, told by X-Forwarded-* and CDN-Loop, and only Limpet-Outcome comes back',
+  'in the %s lane, an upstream gets X-Forwarded-* for the client and CDN-Loop, and only Limpet-Outcome comes back',
   async (lane) => {
     const n1 = await rig.run('n1', (_, response) => {
       response.setHeader('Limpet-Outcome', 'executed').setHeader('Limpet-Verdict', 'gone').setHeader('X-Own', '1');

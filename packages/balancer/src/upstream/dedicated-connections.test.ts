@@ -12,7 +12,7 @@ test.each([
   ['a challenge with data', 401, 'WWW-Authenticate', 'negotiate YII=', true],
   ['Basic alone', 401, 'WWW-Authenticate', 'Basic realm="ntlm"', false],
   ['another status', 200, 'WWW-Authenticate', 'Negotiate oRQw', false],
-] as const)('sign-in by connection: %s', (_, status, name, value, isAsked) => {
+] as const)('decides whether a response asks to authenticate the connection: %s', (_, status, name, value, isAsked) => {
   expect(isConnectionAuthChallenge(status, ['Date', 'x', name, value])).toBe(isAsked);
 });
 
@@ -20,7 +20,7 @@ test.each([
   ['an app with sessions of Limpet', []],
   ['an app without', [['limpet-sessions', 'none']]],
 ] as const)(
-  'sign-in by connection: four nodes, %s, no cookie: every request of the client goes to the node where it has begun',
+  'keeps a client without a cookie at the node where it has authenticated its connection, for %s',
   async (_, lines) => {
     const cluster = new TestCluster({ nodes: 4 });
     onTestFinished(() => cluster.close());

@@ -36,7 +36,7 @@ async function counterServer(
 
 const options = { sessions: 7, connections: 3, duration: 10, requests: 300, url: null, runDir: '.limpet', json: false };
 
-test('load: a faithful counter: nothing lost, nothing doubled', async () => {
+test('finds nothing lost or doubled with a correct counter', async () => {
   const result = await runLoad(options, await counterServer());
   expect(result.tally).toMatchObject({
     errors: 0,
@@ -65,7 +65,7 @@ test('counts the additions that a server has forgotten as lost', async () => {
   expect(formatReport(result)).toContain('NOT every session');
 });
 
-test('load: an addition made twice: doubled', async () => {
+test('counts an addition that is made twice as doubled', async () => {
   const result = await runLoad(
     options,
     await counterServer((nth, session) => {
@@ -76,7 +76,7 @@ test('load: an addition made twice: doubled', async () => {
   expect(result.tally).toMatchObject({ lost: 0, doubled: 1 });
 });
 
-test('load: connections cut before, within and after the answer: unknown, not lost', async () => {
+test('counts a connection that is cut before, within or after the response as unknown, and not as lost', async () => {
   const result = await runLoad(
     options,
     await counterServer((nth, session, req, res) => {
@@ -93,7 +93,7 @@ test('load: connections cut before, within and after the answer: unknown, not lo
   expect(result.tally).toMatchObject({ errors: 3, uncertain: 4, non2xx: 1, lost: 0, doubled: 0, unchecked: 0 });
 });
 
-test('load: no addition ever answered: not whole, as nothing could be checked', async () => {
+test('does not report success if no addition has got a response', async () => {
   const result = await runLoad(
     options,
     await counterServer((_nth, _session, _req, res) => {
@@ -107,7 +107,7 @@ test('load: no addition ever answered: not whole, as nothing could be checked', 
   expect(formatReport(result)).toContain('NOT every session could be checked');
 });
 
-test('load: every addition made but answered by 500: no false alarm', async () => {
+test('raises no false alarm if every addition is made but gets 500', async () => {
   const result = await runLoad(
     options,
     await counterServer((_nth, _session, _req, res) => {
@@ -118,7 +118,7 @@ test('load: every addition made but answered by 500: no false alarm', async () =
   expect(result.tally).toMatchObject({ lost: 0, doubled: 0, checked: 7, unchecked: 0 });
 });
 
-test('load: the app goes away: errors, and an end', async () => {
+test('counts errors and ends when the app goes away', async () => {
   const result = await runLoad(
     { ...options, requests: 5_000_000, duration: 1 },
     await counterServer((nth, _session, req) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { asSent } from './as-sent.ts';
 
-test('socket.io: what other nodes get of a message is what a browser gets', () => {
+test('other nodes get the same of a socket.io message as a browser does', () => {
   class Id {
     readonly #hex = '64ab';
     toJSON(): string {

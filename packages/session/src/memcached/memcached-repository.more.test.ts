@@ -51,7 +51,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     };
   });
 
-  test('memcached: two nodes change the same attribute at the same time: one is told that it was overtaken', async () => {
+  test('tells one of two nodes that change the same attribute at once that it was overtaken', async () => {
     const nodes = [await openAnother(), await openAnother()] as const;
     const id = await begin(nodes[0], { n: 0 });
     const requests = [nextRequest(), nextRequest()] as const;
@@ -66,7 +66,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect([await read(nodes[0], id), await read(nodes[1], id)]).toEqual([{ n: kept }, { n: kept }]);
   });
 
-  test('memcached: more than a server takes: refused, and what was there before stays', async () => {
+  test('refuses a session that is too large for the server, and keeps its former state', async () => {
     const [a, b] = [await openAnother(), await openAnother()];
     const id = await begin(a, { n: 1 });
     expect(await write(a, id, { n: 2, text: 'x'.repeat(1_100_000) })).toBe('too-large');
@@ -74,7 +74,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     await expect(begin(a, { text: 'x'.repeat(1_100_000) })).rejects.toThrow('too-large');
   });
 
-  test('memcached: a new id with more than a server takes: refused, and the session goes on under the old one', async () => {
+  test('refuses too large a session under a new id, and keeps it under the old one', async () => {
     const a = await openAnother();
     const old = await begin(a, { n: 1 });
     const request = nextRequest();
@@ -87,7 +87,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect([await read(await openAnother(), old), await a.settle(5_000)]).toEqual([{ n: 2 }, 0]);
   });
 
-  test('memcached: one server of three dies: its sessions are refused until it is back, and written again from memory', async () => {
+  test('refuses the sessions of a dead server until it is back, and then writes them again from memory', async () => {
     const a = await openAnother({ timeoutMs: 800 });
     const ids = await Promise.all(Array.from({ length: 60 }, (_, n) => begin(a, { n })));
     const [server] = servers;

@@ -71,7 +71,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
   };
 
   test.each(['ioredis', 'redis'] as const)(
-    'own client: %s: two nodes see what the other one writes at once',
+    "shows two nodes each other's writes at once through the app's own client: %s",
     async (library) => {
       const file = moduleOf(library);
       const a = await openNode(file);
@@ -87,7 +87,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     },
   );
 
-  test('own client: one that has given up is connected again', async () => {
+  test("reconnects the app's own client after it has given up", async () => {
     const file = join(redis.folder, 'giving-up.mjs');
     const options = `{ socket: { port: ${redis.port}, reconnectStrategy: false } }`;
     writeFileSync(
@@ -119,7 +119,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
         return !(found instanceof Promise);
       }, 'a read from the cache');
 
-    test('near memory: read again and again: Redis is asked once, and again only after another node has written', async () => {
+    test('ask Redis once for repeated reads, and again only after the other has written', async () => {
       const id = await begin(a, { n: 1 });
       [a, b] = [await openAnother(longLease), await openAnother(longLease)];
       for (const node of [a, b]) await untilCached(node, id);
@@ -133,7 +133,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(Number(await loads())).toBe(Number(before) + 1);
     });
 
-    test('near memory: the news of a write is still under way: a doubted session is read as it is by now', async () => {
+    test('read a doubted session afresh while the news of a write is still under way', async () => {
       const link = await startSlowLink(redis.port, 50);
       try {
         const far = await openNode(`redis://127.0.0.1:${link.port}`, longLease);
@@ -155,7 +155,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       }
     });
 
-    test('writes: two nodes change different attributes at the same time: both are kept', async () => {
+    test('keep both of their simultaneous changes to different attributes', async () => {
       const id = await begin(a, { n: 1, m: 1 });
       const [one, two] = [nextRequest(), nextRequest()];
       const [atA, atB] = [await a.open(id, one), await b.open(id, two)];
@@ -168,7 +168,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 2 });
     });
 
-    test('writes: two nodes change the same attribute at the same time: one is told that it was overtaken, and shows the other one', async () => {
+    test('tell the loser of simultaneous changes to one attribute that it was overtaken, and show the winner', async () => {
       const id = await begin(a, { n: 1, m: 1 });
       const [one, two] = [nextRequest(), nextRequest()];
       const [atA, atB] = [await a.open(id, one), await b.open(id, two)];
@@ -180,7 +180,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 1 });
     });
 
-    test('writes: a commit that is overtaken has the change of another running request: that request fails, too', async () => {
+    test('also fail a running request whose change was in an overtaken commit', async () => {
       const id = await begin(a, { n: 1, m: 1 });
       const [one, two, carried] = [nextRequest(), nextRequest(), nextRequest()];
       const [atA, atB] = [await a.open(id, one), await b.open(id, two), await b.open(id, carried)];
@@ -190,7 +190,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await b.safe(atB, carried)).toEqual({ kind: 'overtaken' });
     });
 
-    test('log out: at one node: gone at the other, also for a request that runs there', async () => {
+    test('both end a session at a sign-out, also for a running request', async () => {
       const id = await begin(a, { n: 1 });
       const running = nextRequest();
       const atB = await b.open(id, running);
@@ -200,7 +200,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(b, id)).toBeNull();
     });
 
-    test('log out everywhere: ends the sessions with that value at all nodes, and no others', async () => {
+    test('end exactly the sessions with the given value at a sign-out everywhere', async () => {
       const at = await begin(b, { user: 'one' });
       const ids = [await begin(a, { user: 'one' }), at, await begin(b, { user: 'two' })];
       const { set } = inputOf({ user: 'one' }).change;
@@ -209,7 +209,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await Promise.all(ids.map((id) => read(a, id)))).toEqual([null, null, { user: 'two' }]);
     });
 
-    test('life: a key ends with the idle limit, to the millisecond, moves with each use, and never past the absolute limit', async () => {
+    test('let a key expire exactly at the idle limit, which each use moves, and never past the absolute limit', async () => {
       const c = await openAnother({ idleMs: 1_500, absoluteMs: 4_000 });
       await operator('FLUSHALL');
       const id = await begin(c, { n: 1 });
@@ -235,8 +235,8 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     });
   });
 
-  describe('trouble', () => {
-    test('connection: cut again and again while one node counts: each addition is made once', async () => {
+  describe('a node with trouble at Redis', () => {
+    test('makes each addition once although its connection is cut again and again', async () => {
       const a = await openAnother();
       const id = await begin(a, { n: 0 });
       for (let made = 0; made < 200; ) {
@@ -256,7 +256,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 200 });
     });
 
-    test('connection: lost after a write and before its answer, and another node goes on from there: it counts as written', async () => {
+    test('counts a write as done if its reply was lost and another node has built on it', async () => {
       const [a, b] = [await openAnother(), await openAnother()];
       const link = await startSlowLink(redis.port, 300);
       try {
@@ -278,7 +278,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       }
     });
 
-    test('fail: Redis stands still: refused within a second, and what was under way is there when it goes on', async () => {
+    test('refuses within a second while Redis is stopped, and the pending write is there afterwards', async () => {
       const a = await openAnother({ timeoutMs: 800 });
       const id = await begin(a, { n: 1 });
       const request = nextRequest();
@@ -301,7 +301,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 2 });
     });
 
-    test('serve-from-memory: Redis stands still: served, new ones too, and written when it goes on', async () => {
+    test('serves old and new sessions with serve-from-memory while Redis is stopped, and writes them afterwards', async () => {
       const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: 800 });
       const id = await begin(a, { n: 1 });
       redis.signal('SIGSTOP');
@@ -320,7 +320,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect([await read(b, id), await read(b, fresh)]).toEqual([{ n: 20 }, { n: 1 }]);
     });
 
-    test('serve-from-memory: a user who comes from another process waits for Redis, and sees the change made there', async () => {
+    test('lets a user from another process wait for Redis despite serve-from-memory, and shows the change made there', async () => {
       const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: undefined, deadlineMs: 20_000 });
       const [id, stayed] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
       await a.open(id, nextRequest());
@@ -335,7 +335,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await found).toEqual({ n: 2 });
     });
 
-    test('lost data: Redis restarts empty: what nodes have in memory is written again, what has ended stays so', async () => {
+    test('writes its sessions again after Redis restarts empty, and revives no ended one', async () => {
       const a = await openAnother();
       const [id, ended] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
       await write(a, id, { n: 2 });
@@ -356,7 +356,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 2 });
     });
 
-    test('lost data: a master that is behind takes over, and another node goes on from there: the loss is counted', async () => {
+    test('counts the loss if a stale master takes over and another node builds on it', async () => {
       const [a, b] = [await openAnother(), await openAnother()];
       const id = await begin(a, { n: 1 });
       const name = a.record(id)?.name ?? '';
@@ -371,7 +371,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       a.close(id, running);
     });
 
-    test('emptied: an operator flushes Redis: everybody is signed out, also where nodes had sessions in memory', async () => {
+    test('signs everybody out after a flush, also the sessions in its memory', async () => {
       const a = await openAnother();
       const id = await begin(a, { n: 1 });
       await operator('FLUSHALL');

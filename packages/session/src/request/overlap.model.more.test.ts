@@ -130,14 +130,14 @@ const script = fc.array(fc.constantFrom(...actions), { maxLength: 8 });
 const schedule = fc.array(fc.nat(2), { maxLength: 40 });
 
 describe('overlapping requests, any interleaving', () => {
-  test('three requests: nothing shown is uncommitted, no effect of a request the log does not know, none lost or doubled', () => {
+  test('three requests show nothing uncommitted, have no effect that the log does not know, and lose or double none', () => {
     fc.assert(
       fc.property(fc.tuple(script, script, script), schedule, (scripts, turns) => run(scripts, turns)),
       { numRuns: 1_500 },
     );
   });
 
-  test('a commit: contains only what its request touched', () => {
+  test('a commit contains only what its request has touched', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(4), fc.boolean()), { maxLength: 30 }), (turns) => {
         const harness = new Harness();

@@ -25,6 +25,6 @@ test.each([
   ['a canary beside the main version', { versions: [main, next] }, [], 'n1 n2 n3 n4'],
   ['a deploy', { versions: [main, next], rollout: { from: 'v1', to: 'v2', ...moving } }, [], 'n3 n4 n1 n2'],
   ['a deploy is recalled', { versions: [main, next], rollout: { from: 'v2', to: 'v1', ...moving } }, [], 'n1 n2 n3 n4'],
-] as const)('instances: %s: one node has 0', (_name, desiredState, down, expected) => {
+] as const)('gives exactly one node the instance number 0: %s', (_name, desiredState, down, expected) => {
   expect(inOrder(desiredState as Parameters<typeof inOrder>[0], down)).toBe(expected);
 });

@@ -203,7 +203,7 @@ test('does not load a log folder that others can write to', async () => {
   expect(versionIn(await start())).toBeNull();
 });
 
-test('a shared directory: only the logs of clusters that are gone are deleted', async ({ skip }) => {
+test('deletes only the logs of ended clusters from a shared directory', async ({ skip }) => {
   skip(process.platform !== 'linux', 'only Linux has /proc, which tells which logs are in use');
   const dead = { startTime: '0' };
   const owners = {

@@ -91,7 +91,7 @@ test('reports a timeout, a refused connection and a closed one', async () => {
   expect(await checkConnection(at(silent), 1_000)).toBeNull();
 });
 
-test('check: this process has no file descriptor left: nothing is said of the upstream', async ({ skip }) => {
+test('does not judge an upstream while its own process has no file descriptor left', async ({ skip }) => {
   skip(readOpenFilesMax() > 100_000, 'the limit of open files is unknown, or too high to reach quickly');
   const address = await serve((_req, res) => void res.end());
   const files: number[] = [];

@@ -118,8 +118,8 @@ function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = reso
 
 const until = (look: () => string, wanted: string) => vi.waitFor(() => expect(look()).toBe(wanted), 20_000);
 
-describe('upstreams', () => {
-  test('one of two runs: balancers hear at first what is so; the other comes, and goes: they hear of it', async () => {
+describe('the supervisor of upstreams', () => {
+  test('tells the balancers which upstreams run at first, and when one comes or goes', async () => {
     const [one, other] = [await serve(), await serve()];
     await other.end();
     const { look, said, upstreams } = open([planOf([one.port, other.port])]);
@@ -132,7 +132,7 @@ describe('upstreams', () => {
     expect(upstreams.status(figures)[0]?.upstreams[1]).toMatchObject({ health: 'down', reason: 'connection refused' });
   });
 
-  test('a pool without checks: a balancer cannot connect: down until somebody listens there again', async () => {
+  test('keeps an unchecked upstream down from a failed connection until it listens again', async () => {
     const [one, other] = [await serve(), await serve()];
     const { look, upstreams } = open([planOf([one.port, other.port], { check: null })]);
     await until(look, 'n1 up serve, n2 up serve');
@@ -143,7 +143,7 @@ describe('upstreams', () => {
     await until(look, 'n1 up serve, n2 up serve');
   });
 
-  test('drain: its users stay, counted; its time is over: nobody; undrain: as before', async () => {
+  test('keeps and counts the users of a draining upstream until its time is over, and restores it at an undrain', async () => {
     const { look, said, upstreams } = open([planOf([(await serve()).port, (await serve()).port])]);
     await until(look, 'n1 up serve, n2 up serve');
     upstreams.report({ name: 'b1' }, [{ ...seen, served: 3, inFlight: 1, users: [7, 8] }]);
@@ -166,7 +166,7 @@ describe('upstreams', () => {
     ]);
   });
 
-  test('drain: the last user has gone: nobody any more, before its time; the next supervisor knows', async () => {
+  test('ends a drain early when the last user has gone, and the next supervisor knows that', async () => {
     const learn = { kind: 'learn', cookie: 'id', header: null, idleMs: 300 } as const;
     const pools = [planOf([(await serve()).port, (await serve()).port], { stickiness: [learn] })];
     const { look, said, upstreams } = open(pools);
@@ -178,14 +178,14 @@ describe('upstreams', () => {
     await until(open(pools).look, 'n1 up off, n2 up serve');
   });
 
-  test('a name that several pools have, or none: refused, with what there is', async () => {
+  test('refuses an ambiguous or unknown name, and lists the names that exist', async () => {
     const { port } = await serve();
     const { upstreams } = open([planOf([port]), planOf([port], { name: 'shop' })]);
     expect(() => upstreams.drain('n1', 0)).toThrow('several pools have a "n1": say which, of default/n1, shop/n1');
     expect(() => upstreams.undrain('n7')).toThrow('there is no node "n7"');
   });
 
-  test('two balancers: each has its share of the places; one has ended: the other has them all', async () => {
+  test("divides an upstream's places between two balancers, and gives all to one when the other ends", async () => {
     const { port } = await serve();
     const plan = planOf([port]);
     const upstream = { ...plan.upstreams[0], requestsMax: 5 } as PoolPlan['upstreams'][number];
@@ -194,7 +194,7 @@ describe('upstreams', () => {
     expect(told.map(([state]) => state?.places)).toEqual([3, 2]);
   });
 
-  test('a name with a program behind each address: one comes, one goes: balancers are told', async () => {
+  test('tells the balancers when an address of a host name comes or goes', async () => {
     const { port } = await serve(0, '127.0.0.2');
     const names = { addresses: [`127.0.0.2:${port}`, `127.0.0.3:${port}`] };
     const upstreams = [{ name: 'n1', url: `http://shop.test:${port}`, weight: 1, requestsMax: null }];
@@ -207,7 +207,7 @@ describe('upstreams', () => {
     await until(used, `127.0.0.3:${port}`);
   });
 
-  test('other pools while it runs: watched from now on; those that are as they were keep their state', async () => {
+  test('watches pools that are added while it runs, and keeps the state of unchanged ones', async () => {
     const [one, other] = [await serve(), await serve()];
     const { look, options, upstreams } = open([planOf([one.port])]);
     await until(look, 'n1 up serve');
@@ -221,7 +221,7 @@ describe('upstreams', () => {
     ]);
   });
 
-  test('versions: what each has answered; other shares while it runs: nothing is forgotten', async () => {
+  test("counts each version's responses, and keeps the counts when the shares change", async () => {
     const plan = await planVersions();
     const { look, options, upstreams } = open([plan]);
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
@@ -254,7 +254,7 @@ describe('upstreams', () => {
     expect(upstreams.status(counted)[0]?.versions).toEqual([main, { ...canary, share: 0 }]);
   });
 
-  test('recall of a version: no requests go to any of its upstreams, at once and until undrain; refused where nobody else would serve', async () => {
+  test('takes all upstreams of a recalled version out until an undrain, unless no other would serve', async () => {
     const { look, said, upstreams } = open([await planVersions()]);
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
     for (const [name, why] of [
@@ -275,7 +275,7 @@ describe('upstreams', () => {
   });
 });
 
-test('weight: balancers and the next supervisor get it, until the configured weight changes', async () => {
+test('gives a weight to the balancers and the next supervisor, until the configured weight changes', async () => {
   const plan = planOf([(await serve()).port, (await serve()).port], { check: null });
   const { upstreams, told, look } = open([plan]);
   await until(look, 'n1 up serve, n2 up serve');

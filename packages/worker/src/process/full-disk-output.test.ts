@@ -31,7 +31,7 @@ function run(path: string): number | null {
   return status;
 }
 
-test('output: the disk is full: the app goes on, as if it had been written', ({ skip }) => {
+test('the app goes on if its output cannot be written to a full disk', ({ skip }) => {
   skip(process.platform !== 'linux', 'only Linux has /dev/full');
   expect(run('/dev/full')).toBe(13);
 });

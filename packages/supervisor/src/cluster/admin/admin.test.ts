@@ -15,7 +15,7 @@ const codeOf = async (...call: Parameters<AdminPort['ask']>): Promise<string> =>
   return `${code} ${JSON.parse(body).code}`;
 };
 
-describe('admin port: what it answers', () => {
+describe('the admin port', () => {
   test('returns the status as JSON that must not be cached', async () => {
     const { code, headers, body } = await port.ask('/api/status?x=1');
     expect([code, JSON.parse(body)]).toEqual([200, status]);
@@ -50,7 +50,7 @@ describe('admin port: what it answers', () => {
   });
 });
 
-describe('admin port: who may not', () => {
+describe('the access control of the admin port', () => {
   test('refuses a missing, wrong or partial token with 401, and logs no token', async () => {
     port.desiredState.splice(0);
     const half = port.token.slice(0, 20);
