@@ -115,11 +115,13 @@ describe('a page that was the only open request in a crash', () => {
   /** n1 has crashed, and is not back. `atN2` gets the responses that n2 has to send. */
   async function crashAlone(nodes: number, atN2: ServerResponse[]) {
     const end = await startBlocked(nodes, 1, (_, response) => void atN2.push(response));
+    // Chosen while n1 is in the ring, so that the session stays at n2 when n1 returns.
+    const other = `Cookie: JSESSIONID=${cluster.sessionAt(n2)}`;
     const report = raw(port, get('/report', [cookie]));
     await letBalancerRun();
     end('self');
     await until(() => warnings.includes('a request may have ended the node that ran it'));
-    return { report, other: `Cookie: JSESSIONID=${cluster.sessionAt(n2)}` };
+    return { report, other };
   }
 
   test('waits until the node is back, however many others serve, and then runs for one user at a time', async () => {

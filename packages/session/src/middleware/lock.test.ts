@@ -60,7 +60,8 @@ async function start(): Promise<(path: string, init?: RequestInit) => Promise<st
     ((error, _req, res, _next) =>
       void res.status(error.status ?? 500).end(String(error.code ?? error.message))) as express.ErrorRequestHandler,
   );
-  server = createServer(app).listen(0, '127.0.0.1', 2 * waitersMax);
+  // On a slow machine, the server would close an idle connection that `fetch` has already chosen.
+  server = createServer({ keepAliveTimeout: 0 }, app).listen(0, '127.0.0.1', 2 * waitersMax);
   await once(server, 'listening');
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const [line = ''] = (await fetch(`${base}/begin`)).headers.getSetCookie();
