@@ -12,13 +12,27 @@ import { parseAst } from 'vitest/node';
 /** So many counts of a script are kept before they are added up. */
 const unmergedMax = 100;
 
+const lengths = new Map();
+
+/** A loader such as tsx runs another text under the same URL. Its counts fit no source map, and would spoil those of other processes. */
+function isRewritten({ url, functions: [{ functionName, ranges }] }) {
+  if (!lengths.has(url)) {
+    const file = url.startsWith('file:') ? new URL(url) : url;
+    lengths.set(url, existsSync(file) ? readFileSync(file, 'utf8').length : null);
+  }
+  // Only a process's first counts of a script have its whole text as a range.
+  return functionName === '' && ranges[0].startOffset === 0 && ranges[0].endOffset !== lengths.get(url);
+}
+
 /** The counts of all processes, by the URL of their script. */
 function readCounts(folder) {
   const counts = new Map();
   for (const name of readdirSync(folder)) {
     // The last piece is empty, or a kill has cut it.
     const lines = readFileSync(join(folder, name), 'utf8').split('\n').slice(0, -1);
-    for (const script of lines.flatMap((line) => JSON.parse(line).result)) {
+    const scripts = lines.flatMap((line) => JSON.parse(line).result);
+    const rewritten = new Set(scripts.filter(isRewritten).map(({ scriptId }) => scriptId));
+    for (const script of scripts.filter(({ scriptId }) => !rewritten.has(scriptId))) {
       const all = [...(counts.get(script.url) ?? []), script];
       counts.set(script.url, all.length > unmergedMax ? [mergeScriptCovs(all)] : all);
     }
