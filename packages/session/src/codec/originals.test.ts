@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Harness } from '../request/request-harness.test-suite.ts';
 import { jsonValues, typedValues } from '../store/values.ts';
 import { decode, encode } from './codec.ts';
-import { originalBytes, originalBytesMax, readCopy, reuseMs } from './originals.ts';
+import { originalBytesMax, readCopy, reuseMs } from './originals.ts';
 
 const makeCart = (length = 200) =>
   Array.from({ length }, (_, id) => ({ id, name: `Product ${id}`, price: id / 2, tags: ['new'], at: new Date(id) }));
@@ -32,21 +32,24 @@ describe('originals', () => {
   });
 
   test('are not made for a user who clicks rarely', () => {
-    const { read } = storedCart();
+    const { parse, read } = storedCart();
     for (let click = 0; click < 3; click += 1) {
       read();
-      expect(originalBytes()).toBe(0);
       vi.advanceTimersByTime(reuseMs);
     }
+    expect(parse).toHaveBeenCalledTimes(3);
   });
 
   test('are released on a quiet site, and leave no timer', () => {
-    const { read } = storedCart();
+    const { parse, read } = storedCart();
     read();
     read();
-    expect(originalBytes()).toBeGreaterThan(0);
+    read();
+    expect(parse).toHaveBeenCalledTimes(2);
     vi.advanceTimersByTime(2 * reuseMs);
-    expect([originalBytes(), vi.getTimerCount()]).toEqual([0, 0]);
+    expect(vi.getTimerCount()).toBe(0);
+    read();
+    expect(parse).toHaveBeenCalledTimes(3);
   });
 
   test('stay within their limit, and the first ones keep their place', () => {
@@ -54,7 +57,6 @@ describe('originals', () => {
     const sources = Array.from({ length: 12 }, () => ({ parse: vi.fn(() => ({ text })) }));
     for (let click = 0; click < 4; click += 1)
       for (const source of sources) readCopy(source, text.length, source.parse);
-    expect(originalBytes()).toBeLessThanOrEqual(originalBytesMax);
     expect(sources.map(({ parse }) => parse.mock.calls.length)).toEqual([...Array(10).fill(2), 4, 4]);
   });
 
@@ -62,8 +64,10 @@ describe('originals', () => {
     const harness = new Harness();
     const id = harness.make({ cart: makeCart() });
     let cell = jsonValues.cellOf(encode('cart', makeCart()));
+    const sources = new Set<object>();
     const click = (isWrite: boolean): void => {
       const request = harness.begin(id);
+      sources.add(request.owner.handle()?.attributes.get('cart') as object).add(cell);
       const carts = [request.session['cart'], jsonValues.show(cell)] as ReturnType<typeof makeCart>[];
       if (isWrite) for (const cart of carts) cart.reverse();
       request.finish();
@@ -71,11 +75,10 @@ describe('originals', () => {
     };
     click(false);
     click(false);
-    const before = originalBytes();
     for (let write = 0; write < 20; write += 1) click(true);
     click(false);
-    expect(before).toBeGreaterThan(0);
-    expect(originalBytes()).toBe(before);
+    const hasOriginal = (source: object): boolean => readCopy(source, Number.POSITIVE_INFINITY, () => null) !== null;
+    expect([...sources].map(hasOriginal)).toEqual([...Array(40).fill(false), true, true]);
   });
 });
 

@@ -42,9 +42,6 @@ const kept = new Set<Reading>();
 let keptBytes = 0;
 let isSweepDue = false;
 
-/** The estimated size of all originals. */
-export const originalBytes = (): number => keptBytes;
-
 const newReading = (readAtMs: number, isKnownTree?: true): Reading => ({
   readAtMs,
   isTree: isKnownTree,
