@@ -3,6 +3,7 @@ import { LimpetError } from '@limpet/core';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decode, depthMax, encode, isSameEncoding } from './codec.ts';
+import { asCopyable } from './storable.ts';
 
 const again = (value: unknown): unknown => decode(encode('x', value));
 
@@ -195,4 +196,15 @@ describe('canonical bytes', () => {
       { numRuns: 1_000 },
     );
   });
+});
+
+test('stores a class instance as its JSON, and keeps the Map, Set, Date and cycle around it', () => {
+  class Price {
+    cents = 5;
+  }
+  const cartOf = (price: object): object => {
+    const cart = { byName: new Map([['tea', price]]), offers: new Set([price]), at: new Date(7) };
+    return Object.assign(cart, { self: cart });
+  };
+  expect(decode(encode('cart', asCopyable('cart', cartOf(new Price()))))).toStrictEqual(cartOf({ cents: 5 }));
 });

@@ -66,6 +66,37 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect([await read(nodes[0], id), await read(nodes[1], id)]).toEqual([{ n: kept }, { n: kept }]);
   });
 
+  test('loads a session that arrives in many chunks', async () => {
+    const [a, b] = [await openAnother(), await openAnother()];
+    const values = { text: 'END\r\n'.repeat(40_000) };
+    expect(await read(b, await begin(a, values))).toEqual(values);
+  });
+
+  test('refuses to search for the sessions of a user', async () => {
+    const engine = await openAnother();
+    await expect(engine.endAll('user', () => true)).rejects.toMatchObject({ code: 'LIMPET_STORE_CANNOT' });
+  });
+
+  test('serves more sessions than its cache holds', async () => {
+    const engine = await openAnother({ cache: { sessions: 3, bytes: 10_000_000 } });
+    const ids = [];
+    for (let n = 0; n < 10; n += 1) ids.push(await begin(engine, { n }));
+    for (const [n, id] of ids.entries()) expect(await read(engine, id)).toEqual({ n });
+  });
+
+  test('refuses a new session while running requests fill its cache, and accepts one when they have ended', async () => {
+    const engine = await openAnother({ cache: { sessions: 3, bytes: 10_000_000 } });
+    const running = [nextRequest(), nextRequest(), nextRequest()].map((request) => ({
+      request,
+      held: engine.create(engine.mint(null), request),
+    }));
+    for (const { request, held } of running)
+      expect((await engine.commit(held, request, inputOf({ n: 1 }))).kind).toBe('safe');
+    await expect(begin(engine, { n: 2 })).rejects.toThrow('full');
+    for (const { request, held } of running) engine.close(held.id, request);
+    expect(await read(engine, await begin(engine, { n: 2 }))).toEqual({ n: 2 });
+  });
+
   test('refuses a session that is too large for the server, and keeps its former state', async () => {
     const [a, b] = [await openAnother(), await openAnother()];
     const id = await begin(a, { n: 1 });

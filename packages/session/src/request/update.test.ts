@@ -153,3 +153,17 @@ describe('update() and rollback()', () => {
     expect(harness.counts.sessions).toBe(0);
   });
 });
+
+test('update() shows a deleted attribute as undefined, and applies a change inside an ArrayBuffer', () => {
+  const harness = new Harness();
+  const id = harness.make({ gone: 1, flags: new ArrayBuffer(2) });
+  const running = harness.begin(id);
+  running.session.update((session) => {
+    const draft = session as { gone?: number; flags: ArrayBuffer };
+    delete draft.gone;
+    expect(draft.gone).toBeUndefined();
+    new Uint8Array(draft.flags).set([1, 2]);
+  });
+  running.finish();
+  expect([...new Uint8Array(harness.committed(id)?.['flags'] as ArrayBuffer)]).toEqual([1, 2]);
+});
