@@ -1,5 +1,14 @@
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { emptyRecord, reserveShare, snapshot } from '@limpet/core';
 import { describe, expect, test, vi } from 'vitest';
@@ -255,4 +264,34 @@ test('deletes a segment of a synced log only after its replacement is on disk', 
   writer.compactAll();
   expect(readdirSync(join(folder, 'n1.1'))).toContain(segmentName(1));
   await vi.waitFor(() => expect(readdirSync(join(folder, 'n1.1'))).not.toContain(segmentName(1)), 20_000);
+});
+
+test.each(['load', 'idOf'])(
+  'drops and counts a session whose record %s finds damaged, and keeps the others',
+  (call) => {
+    const [folder, kept, lost] = [logFolder(), nextId(), nextId()];
+    const writer = new TestLogOwner(folder, 'n1.1');
+    writer.set(kept, { n: '1' });
+    const { size } = statSync(firstSegment(folder));
+    writer.set(lost, { n: '2' });
+    const reader = readerOf(folder);
+    writeFileSync(firstSegment(folder), readFileSync(firstSegment(folder)).fill(255, size));
+    expect(call === 'load' ? reader.log.load(lost) : reader.log.idOf(rawId(lost))).toBeNull();
+    expect([reader.log.damaged, reader.log.size, reader.get(kept)]).toEqual([1, 1, { n: '1' }]);
+  },
+);
+
+test('reports a failed sync, and tries the same segment again until it succeeds', async () => {
+  const folder = logFolder();
+  const writer = new TestLogOwner(folder, 'n1.1');
+  writer.set(nextId(), { n: '1' });
+  const [path, aside] = [firstSegment(folder), join(folder, 'aside')];
+  renameSync(path, aside);
+  // Not even root can open a link to itself.
+  symlinkSync(path, path);
+  for (let attempt = 0; attempt < 2; attempt += 1) await expect(writer.log.sync()).rejects.toThrow('ELOOP');
+  expect(writer.log.writeFailure).toContain('ELOOP');
+  renameSync(aside, path);
+  await writer.log.sync();
+  expect(writer.log.writeFailure).toBeNull();
 });
