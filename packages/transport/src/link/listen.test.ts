@@ -45,6 +45,14 @@ describe('listen', () => {
     await expect(lstat(path)).rejects.toThrow('ENOENT');
   });
 
+  test('listens again after its socket file was deleted', async () => {
+    const listener = await open();
+    await rm(path);
+    await listener.renew();
+    expect((await stat(path)).mode & 0o777).toBe(0o600);
+    await expect(open()).rejects.toMatchObject({ code: 'LIMPET_SOCKET_IN_USE' });
+  });
+
   test('refuses a path on which another process listens, and leaves it alone', async () => {
     const child = await otherProcess();
     await expect(open()).rejects.toMatchObject({ code: 'LIMPET_SOCKET_IN_USE', detail: { path } });
