@@ -1,6 +1,13 @@
-import { formatSessionId, type NodeId, nodeIdAt, type Rank, sipKey, type View } from '@limpet/core';
-import { expect, test } from 'vitest';
-import { decideAdmission } from './admission.ts';
+import { setImmediate as turn } from 'node:timers/promises';
+import { formatSessionId, LimpetError, type NodeId, nodeIdAt, type Rank, sipKey, type View } from '@limpet/core';
+import { describe, expect, test } from 'vitest';
+import {
+  type AdmissionRequest,
+  decideAdmission,
+  RequestAdmission,
+  type RequestAdmissionOptions,
+  RunningRequests,
+} from './admission.ts';
 
 const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
 const session = formatSessionId(
@@ -46,4 +53,74 @@ test.each([
   ],
 ] as const)('decides the admission of %s as %o', (_name, change, expected) => {
   expect(commit(change)).toEqual(expected);
+});
+
+describe('a request whose session has to be loaded', () => {
+  const unrecorded = async () => ({ entry: null, kept: null });
+  const failed = () => Promise.reject(new Error('not connected'));
+  const keyed = { key: 'order', print: 'body' };
+
+  /** Admits a POST with these calls of the engine, and returns all that was done with it. */
+  async function admit(calls: object, head: object, more: object = {}): Promise<unknown[]> {
+    const done: unknown[] = [];
+    const engine = { open: async () => null, findRequest: unrecorded, close() {}, ...calls };
+    const options = {
+      node: n1,
+      incarnation: 2,
+      views: { current: view() },
+      engine,
+      rank,
+      running: new RunningRequests(),
+      replayable: [],
+    };
+    const request = {
+      ...{ request: 'a', session, keyed: null, method: 'POST', target: '/' },
+      head: { view: view(), attempt: 1, prior: null, ...head },
+      isGone: () => false,
+      proceed: () => done.push('run'),
+      replay: (response: unknown) => done.push(response),
+      respond: (response: unknown) => done.push(response),
+      ...more,
+    };
+    new RequestAdmission(options as unknown as RequestAdmissionOptions).admit(request as unknown as AdmissionRequest);
+    await turn();
+    return done;
+  }
+
+  test.each([
+    ['one of several sessions', { open: failed }, { hasOthers: true }, {}],
+    ['the response of its key', { findRequest: failed }, {}, { keyed }],
+    ['the session of its key', { open: failed }, {}, { keyed }],
+    ['the session of a probe', { findRequest: failed }, { probe: true }, {}],
+  ])('does not run if %s cannot be loaded', async (_, calls, head, more) => {
+    expect(await admit(calls, head, more)).toEqual([{ status: 503, verdict: 'not-executed' }]);
+  });
+
+  test('has an unknown result if the load fails and an earlier attempt may have run', async () => {
+    expect(await admit({ findRequest: failed }, { attempt: 2, prior: 'nothing' })).toEqual([
+      { status: 504, verdict: 'unknown' },
+    ]);
+  });
+
+  test('goes back to the balancer if the session has moved', async () => {
+    const findRequest = () => Promise.reject(new LimpetError('LIMPET_MOVED'));
+    expect(await admit({ findRequest }, { attempt: 2 })).toEqual([{ status: 421, verdict: 'not-executed' }]);
+  });
+
+  test("goes on to the client's next session, unless a request with its key has ended this one", async () => {
+    expect(await admit({}, { hasOthers: true }, { keyed })).toEqual([{ status: 421, verdict: 'ended' }]);
+    const response = Buffer.from('signed out');
+    const findRequest = async () => ({ entry: null, kept: { ...keyed, state: 'committed', response } });
+    expect(await admit({ findRequest }, { hasOthers: true }, { keyed })).toEqual([response]);
+  });
+
+  test('does not run, and closes the session, if its connection closes during the load', async () => {
+    let [isGone, opened] = [false, 0];
+    const open = async () => {
+      [isGone, opened] = [true, 1];
+      return {};
+    };
+    expect(await admit({ open, close: () => opened-- }, {}, { keyed, isGone: () => isGone })).toEqual([]);
+    expect([isGone, opened]).toEqual([true, 0]);
+  });
 });

@@ -403,3 +403,19 @@ test('delivers the refusal of an upgrade whose connection is closed in the same 
   await once(client, 'close');
   expect(text).toMatch(/^HTTP\/1\.1 401 /);
 });
+
+test.each<[name: string, reach: () => Verdict | Promise<Verdict>, status: number]>([
+  ['is overtaken', () => ({ kind: 'overtaken' }), 409],
+  [
+    'throws',
+    () => {
+      throw new Error('the commit has failed');
+    },
+    502,
+  ],
+  ['rejects', () => Promise.reject(new Error('the commit has failed')), 502],
+])('withholds the response of a request whose commit %s', async (_name, reach, status) => {
+  const got = await get(await serve((_, res) => res.end('order 17'), new Scripted(reach)));
+  expect(got.status).toBe(status);
+  expect(got.body).not.toContain('order 17');
+});
