@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { codeOf as code, Harness } from './request-harness.test-suite.ts';
 
 describe('update() and rollback()', () => {
@@ -166,4 +166,19 @@ test('update() shows a deleted attribute as undefined, and applies a change insi
   });
   running.finish();
   expect([...new Uint8Array(harness.committed(id)?.['flags'] as ArrayBuffer)]).toEqual([1, 2]);
+});
+
+test('drops the changes that a request makes after its response, and warns', () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const harness = new Harness();
+  const id = harness.make({ n: 1, user: 'ada' });
+  const [late, other] = [harness.begin(id), harness.begin(id)];
+  late.finish();
+  late.session['n'] = 2;
+  delete late.session['user'];
+  expect([other.session['n'], other.session['user']]).toEqual([1, 'ada']);
+  other.finish();
+  expect(harness.committed(id)).toEqual({ n: 1, user: 'ada' });
+  expect(JSON.stringify(warn.mock.calls)).toContain('LIMPET_LATE_CHANGE');
 });
