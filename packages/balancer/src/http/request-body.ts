@@ -28,10 +28,6 @@ export class BodyBufferLimit {
     this.#bytesMax = bytesMax;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /** `giveUp` is called at most once, after the body has been evicted. */
   enter(giveUp: () => void): BufferReservation {
     const body: BufferedBody = { bytes: 0, giveUp };

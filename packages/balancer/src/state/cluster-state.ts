@@ -124,11 +124,6 @@ export class ClusterState {
     return this.isWhole || (view?.slowStart !== undefined && view.ring.length >= this.#fullRingSize);
   }
 
-  /** The last view that the supervisor reported as settled. */
-  get settled(): ViewNumber | null {
-    return this.#settled?.view ?? null;
-  }
-
   deathOf(member: Member): Death | null {
     return this.#deaths.get(formatAddress(member)) ?? null;
   }

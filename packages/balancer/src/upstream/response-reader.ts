@@ -61,11 +61,6 @@ export class ResponseReader {
     this.#partial = null;
   }
 
-  /** The response is complete, and further bytes are an error. */
-  get isOver(): boolean {
-    return this.#part === 'over';
-  }
-
   /** The same as `read` for the first `length` bytes of a buffer that its caller will overwrite. */
   readBorrowed(bytes: Buffer, length: number): string | null {
     const source = new ByteSource(bytes);
