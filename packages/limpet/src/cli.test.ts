@@ -51,6 +51,15 @@ test.each([
   expect(stderr.match(/^ {2}- /gm)?.length ?? 1).toBe(1);
 });
 
+test.each([
+  ['curl n1 debug -X get -H nameless', /the path is debug.*-H is "nameless".*-X is get/s],
+  ['canary stop', /does not know "stop"/],
+  ['canary recall', /usage: limpet canary recall/],
+  ['restart n1 --rolling', /leave out the node/],
+])('refuses limpet %s before it looks for a cluster', (line, why) => {
+  expect(limpet(...line.split(' '))).toMatchObject({ status: 2, stderr: expect.stringMatching(why) });
+});
+
 test('has examples in the help of every command', () => {
   for (const command of commands) {
     const { name, examples } = command;

@@ -34,3 +34,10 @@ test('gives no name to two options', () => {
   const names = optionNames.flatMap(namesOf);
   expect(new Set(names).size).toBe(names.length);
 });
+
+test.each([
+  ['sessionSync needs keepSessions on', { sessionSync: '1s', keepSessions: 'off' }],
+  ['tlsCiphers needs TLS', { tlsCiphers: 'ECDHE-RSA-AES128-GCM-SHA256' }],
+])('reports that %s', (problem, values) => {
+  expect(resolve(inFile(values)).problems).toEqual([expect.stringContaining(problem)]);
+});

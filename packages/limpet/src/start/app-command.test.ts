@@ -184,3 +184,29 @@ describe('a start script', () => {
     expect(() => resolveScript(script)).toThrow(cause);
   });
 });
+
+describe('a start script that goes through another program', () => {
+  test.each([
+    ['sh -c "node app.js one"', 'app.js'],
+    ['cross-env-shell "node app.js one"', 'app.js'],
+    ['npm exec next one', 'node_modules/.bin/next'],
+    ['npx --yes next one', 'node_modules/.bin/next'],
+    ['yarn next one', 'node_modules/.bin/next'],
+  ])('runs the app of %s', (script, file) => {
+    expect(resolveScript(script)).toMatchObject({ file: at(file), args: ['one'] });
+  });
+
+  test.each([
+    ['cd gone && node app.js', 'there is no folder'],
+    ['npm run', 'npm needs a script'],
+    ['npx --offline next', 'Limpet does not know "--offline" of npx'],
+    ['sh -e', 'sh needs a file here'],
+  ])('says why it refuses %s', (script, why) => {
+    expect(() => resolveScript(script)).toThrow(why);
+  });
+
+  test('passes the flags of tsx to its loader', () => {
+    const env = { TSX_TSCONFIG_PATH: 'other.json', TSX_DISABLE_CACHE: '1' };
+    expect(resolveScript('tsx --tsconfig other.json --no-cache src/main.ts')).toMatchObject({ env });
+  });
+});

@@ -311,6 +311,8 @@ describe('keys', () => {
 
   test.each([
     ['readable by others', a, 0o640, /chmod 600/],
+    ['on a drive without modes', a, 0o777, /Windows drive/],
+    ['too many lines', `${a}\n`.repeat(100), 0o600, /100 lines, at most/],
     ['empty', '\n\n', 0o600, /empty/],
     ['too short', 'short\n', 0o600, /line 1 has fewer than 16/],
     ['a comment', `${a}\n# ${b}\n`, 0o600, /line 2 looks like a comment/],
@@ -321,6 +323,10 @@ describe('keys', () => {
     const path = secretFile(text, mode);
     expect(() => loadKeys(path, 'unused')).toThrow(why);
     expect(() => loadKeys(path, 'unused')).not.toThrow(new RegExp(a));
+  });
+
+  test('refuses a folder as the secret file', () => {
+    expect(() => loadKeys(folder, 'unused')).toThrow(/it is not a file/);
   });
 
   test('refuses a missing secret file', () => {

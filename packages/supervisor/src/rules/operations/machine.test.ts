@@ -501,3 +501,24 @@ describe('the advice to run one node', () => {
     expect(state.slotOf('n3').reason?.text).toBe('Error: locked');
   });
 });
+
+describe('a command that cannot be carried out', () => {
+  test.each<[string, OperationEvent]>([
+    ['"a b" is not a valid version name', { kind: 'canary', version: { ...version, name: 'a b' }, share: 5 }],
+    ['there is a version v2 already', { kind: 'canary', version: { ...version, name: 'v2' }, share: 5 }],
+    ['cannot start 254 nodes', { kind: 'canary', version: { ...version, nodes: 254 }, share: 5 }],
+    ['the share must be 0 to 40 percent', { kind: 'canary', version, share: 41 }],
+    ['there is no version "v9"', { kind: 'recall', version: 'v9' }],
+    ['scale needs a whole number from 1 to 255', { kind: 'scale', count: 256 }],
+    ['a weight is a number above 0', { kind: 'weigh', node: 'n1', weight: 0 }],
+    ['there is no node "n9"', { kind: 'weigh', node: 'n9', weight: 2 }],
+  ])('changes nothing, and says: %s', (why, command) => {
+    const { state, step, ready, settle } = start(2);
+    step({ kind: 'canary', version, share: 60 });
+    ready('n3');
+    settle();
+    const before = structuredClone(state.desired.now);
+    expect(step(command)).toMatchObject([{ error: { message: expect.stringContaining(why) } }]);
+    expect(state.desired.now).toEqual(before);
+  });
+});
