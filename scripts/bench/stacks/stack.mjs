@@ -91,8 +91,11 @@ async function measure(setups, loads) {
  * So a round consists of short turns, and what a setup does between its turns counts too.
  */
 async function measureInShortTurns(setups, { title, perTurn }) {
+  // Each of three setups follows both others equally often, because a setup may still collect garbage in the next one's turn.
+  const orders = [setups, [setups[0], ...setups.slice(1).toReversed()]];
   const runTurns = async (turns) => {
-    for (let turn = 0; turn < turns; turn += 1) for (const { load } of setups) await load.run(perTurn, connections, 10);
+    for (let turn = 0; turn < turns; turn += 1)
+      for (const { load } of orders[turn % 2]) await load.run(perTurn, connections, 10);
   };
   await runTurns(Math.max(warmUpTurns, (3 * users) / perTurn));
   const results = new Map(setups.map(({ name }) => [name, []]));
