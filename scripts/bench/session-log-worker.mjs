@@ -1,7 +1,7 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { lowerHelperPriority } from '../../packages/transport/dist/process/thread-priority.js';
-import { setWorkerFlags, sweepBuffersBySessions } from '../../packages/worker/dist/process/node-settings.js';
+import { setWorkerFlags } from '../../packages/worker/dist/process/node-settings.js';
 import { startEngine, viewOf, write } from './engine.mjs';
 import { watchPauses } from './loop-pauses.mjs';
 
@@ -14,12 +14,6 @@ const done = ({ number }) => {
   doneView = number;
 };
 const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
-// As a worker does with its statistics (packages/worker/src/reports.ts).
-const adaptSweeping = sweepBuffersBySessions();
-setInterval(() => {
-  const { primary, buddy } = engine.count();
-  adaptSweeping(primary + buddy);
-}, 500);
 const writesPerTurn = 20;
 /** Of every twentieth session, the id: as bytes, so that they do not count as the worker's heap. */
 const [sampleEvery, idLength] = [20, 40];

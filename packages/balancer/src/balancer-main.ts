@@ -14,19 +14,9 @@ if (run === null) {
 }
 
 if (run.role === 'balancer') loadBuiltins('http2 https');
-// A request's objects are short-lived. In the first busy seconds V8 would conclude otherwise and allocate them in the old generation from
-// then on, which makes garbage collection take a quarter of the time.
-setFlagsFromString('--no-allocation-site-pretenuring');
-// Frees buffers on the main thread: on busy processors the helper thread runs late, and they pile up.
-setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-// The same for the memory of finished compilations, which malloc would then keep for good. Node 20 does not have this compiler.
+// A helper thread frees finished compilations so late that malloc keeps their memory for good. Node 20 does not have this compiler.
 if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
 enableCompileCache(run.compileCache);
-// Node defines these globals with getters, which V8 calls at every use.
-Object.defineProperties(globalThis, {
-  performance: { value: performance, writable: true },
-  Buffer: { value: Buffer, writable: true },
-});
 
 closeHighDescriptor();
 process.stdout.on('error', () => {});

@@ -6,7 +6,6 @@ import type { RunningRequests } from './admission/admission.ts';
 import type { MemoryFindings } from './app-memory/memory-findings.ts';
 import type { SessionFindings } from './app-sessions/session-findings.ts';
 import type { ControlClient, ViewFeed } from './control/control-client.ts';
-import { sweepBuffersBySessions } from './process/node-settings.ts';
 import type { StoreOptions, WorkerStore } from './store/store.ts';
 
 /** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
@@ -23,13 +22,11 @@ export function startReports(
   memory: MemoryFindings,
 ): StoreOptions['done'] {
   const use = watchUsage();
-  const adaptSweeping = sweepBuffersBySessions();
   let done: View | null = null;
   const sendStats = (): void => {
     const { current } = views;
     const stats = store.stats();
     const appSessions = findings.current;
-    adaptSweeping(stats.primary + stats.buddy);
     control.send({
       kind: 'stats',
       view: current && numberOf(current),

@@ -1,4 +1,4 @@
-import { readSync, writeSync } from 'node:fs';
+import { readSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
@@ -172,18 +172,6 @@ export class MessageBuffer {
     return this;
   }
 
-  /** Gives a socket's descriptor as much of the message as the kernel takes at once. False: the rest is left for `writeTo`. */
-  tryWrite(fd: number): boolean {
-    try {
-      const written = writeSync(fd, this.#block, this.#from, this.length);
-      if (written === this.length) return true;
-      this.#from += written;
-    } catch {
-      // The socket's stream waits if the kernel's buffer is full, and reports any other error when it meets it, too.
-    }
-    return false;
-  }
-
   /** Ends the message. Returns what `socket.write` returns. */
   writeTo(socket: Writable, written?: () => void): boolean {
     const hasRoom = socket.write(this.#block.subarray(this.#from, this.#at), written);
@@ -225,10 +213,7 @@ export function hasUnreadReset(socket: Socket): boolean {
   }
 }
 
-/**
- * Writes to a socket, and tells when the kernel has everything. While nothing is queued, a message goes to the socket's descriptor, which
- * saves the stream's bookkeeping and a native object for each write.
- */
+/** Writes to a socket, and tells when the kernel has everything. */
 export class SocketWriter {
   readonly socket: Socket;
   /** A plain write usually completes at once, and a callback would cost a tick. A TLS write completes later, so it gets one. */
@@ -236,19 +221,11 @@ export class SocketWriter {
   /** Writes with a callback that have not completed. */
   #writes = 0;
   #listener: (() => void) | null = null;
-  /** Negative: everything goes through the socket's stream. */
-  #fd: number;
 
   /** `socket`: connected. */
   constructor(socket: Socket) {
     this.socket = socket;
     this.#isTls = socket instanceof TLSSocket;
-    this.#fd = this.#isTls ? -1 : descriptorOf(socket);
-  }
-
-  /** From now on `socket.bytesWritten` counts every write. */
-  useStreamOnly(): void {
-    this.#fd = -1;
   }
 
   /** False: wait for the socket's 'drain', here and below. */
@@ -257,10 +234,7 @@ export class SocketWriter {
   }
 
   send(message: MessageBuffer): boolean {
-    const { socket } = this;
-    // The descriptor of a destroyed socket may already be another client's.
-    const isDirect = this.#fd >= 0 && socket.writable && socket.writableLength === 0;
-    return (isDirect && message.tryWrite(this.#fd)) || message.writeTo(socket, this.#callback());
+    return message.writeTo(this.socket, this.#callback());
   }
 
   /** Calls the listener once, when the kernel has all that was written or the socket has failed. It replaces one that still waits. */

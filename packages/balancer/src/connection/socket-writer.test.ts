@@ -20,17 +20,6 @@ async function connectPair(): Promise<{ readonly client: Socket; readonly socket
 
 const send = (writer: SocketWriter, message: string): boolean => writer.send(messageBuffer.begin().text(message));
 
-test('a message skips the stream, until its count of bytes is needed', async () => {
-  const { client, socket } = await connectPair();
-  const writer = new SocketWriter(socket);
-  send(writer, 'one ');
-  writer.useStreamOnly();
-  send(writer, 'two');
-  expect(socket.bytesWritten).toBe('two'.length);
-  socket.end();
-  expect(await text(client)).toBe('one two');
-});
-
 test('asks to wait for a client that does not read, and delivers every byte once and in order', async () => {
   const { client, socket } = await connectPair();
   const writer = new SocketWriter(socket);

@@ -194,8 +194,6 @@ class ClientConnection {
   }
 
   readonly #onEnd = (): void => {
-    // `serveHalfClosed` watches the socket's count of bytes.
-    this.#writer.useStreamOnly();
     const response = this.#response;
     if (response !== null) {
       // The response is written, and waits only for the client to take it.

@@ -185,16 +185,8 @@ function readBaseline(socket: Socket): Baseline {
 /** Twice as fast as `Reflect.ownKeys`, and it runs for every request. */
 const countKeys = (socket: Socket): number => Object.keys(socket).length + Object.getOwnPropertySymbols(socket).length;
 
-/** Reads Node's table, because `eventNames` and `listenerCount` take ten times as long. */
-function countListeners(socket: Socket): number {
-  const { _events: events } = socket as Socket & { _events?: Record<string, Listener | Listener[] | undefined> };
-  let count = 0;
-  for (const event in events) {
-    const listeners = events[event];
-    count += typeof listeners === 'function' ? 1 : (listeners?.length ?? 0);
-  }
-  return count;
-}
+const countListeners = (socket: Socket): number =>
+  socket.eventNames().reduce((count, event) => count + socket.listenerCount(event), 0);
 
 /** The methods by which a finished request would disturb the one that has the connection now. */
 const disturbing: ReadonlySet<Key> = new Set([

@@ -16,7 +16,6 @@ const needed: readonly (readonly [owner: keyof NodeSamples, fields: readonly str
   ['request', ['upgrade'], 'a WebSocket may not save its session, and may hold its lock() for ever'],
   ['server', ['_connections'], wrongClose],
   ['socket', ['_server'], wrongClose],
-  ['socket', ['_events'], "a request's listeners may stay on the connection for the next client"],
   ['module', ['_compile'], 'the sessions of express-session and @fastify/session may end with their process'],
 ];
 

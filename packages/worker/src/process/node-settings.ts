@@ -31,26 +31,8 @@ export function markMainModule(): void {
   };
 }
 
-/** From this many sessions on, freeing the buffers of the cache and the index would add milliseconds to each full collection. */
-export const concurrentSweepSessions = 2_000;
-
-/**
- * As in a balancer: a request's objects are short-lived and belong in the young generation. Buffers and the compiler's memory are freed
- * without a helper thread (packages/worker/DESIGN.md).
- */
+/** A helper thread frees finished compilations so late that malloc keeps their memory for good (packages/worker/DESIGN.md). */
 export function setWorkerFlags(): void {
-  setFlagsFromString('--no-allocation-site-pretenuring');
-  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
   // Node 20 does not have this compiler, and would complain of the flag.
   if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
-}
-
-/** Returns a function that takes the worker's number of sessions. Once that reaches the limit, a helper thread frees all buffers. */
-export function sweepBuffersBySessions(setFlags = setFlagsFromString): (sessions: number) => void {
-  let isConcurrent = false;
-  return (sessions) => {
-    if (isConcurrent || sessions < concurrentSweepSessions) return;
-    isConcurrent = true;
-    setFlags('--concurrent-array-buffer-sweeping');
-  };
 }
