@@ -132,7 +132,6 @@ function prepareProcess(run: WorkerIdentity): void {
   process.stdout.on('error', () => {});
   process.stderr.on('error', () => {});
   tolerateFullDisk();
-  refuseSecondCopy();
   for (const warning of findMissingInternals()) process.stderr.write(`${warning}\n`);
 }
 
@@ -469,12 +468,6 @@ function announce(notes: PortNotices, text: string): void {
 
 const frontOf = (admission: AppRequestHandler, token: string | null, address: string): ServerInterceptor =>
   token === null ? admission : new DrillEndpoint(admission, token, address);
-
-function refuseSecondCopy(): void {
-  const present: unknown = Reflect.get(globalThis, runtimeSymbol);
-  if (present === undefined) return;
-  throw new LimpetError('LIMPET_TWO_COPIES', { runtime: (present as Runtime).path, app: import.meta.filename });
-}
 
 function endAtStoreError(error: { readonly code?: string } | undefined): never {
   if (error?.code === 'LIMPET_SESSION_LOG' || error?.code === 'LIMPET_STORE_SETUP') endWithout(error);
