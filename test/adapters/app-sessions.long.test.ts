@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { describe, expect, test } from 'vitest';
 import { repositoryRoot } from '../house/tree.ts';
-import { Client } from '../support/client.ts';
+import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { readmeApp } from '../support/docs/readme-app.ts';
 import { operate } from '../support/operate.ts';
@@ -61,6 +61,17 @@ async function startApp({
 const count = async (user: Client, path = '/'): Promise<number> => Number((await user.get(path)).body);
 const bannerOf = ({ events }: SpawnedCluster): string => String(events.find(({ event }) => event === 'ready')?.['msg']);
 const replaced = "...require('limpet/express-session').limpet(), store: new";
+
+test("an app that passes the id of Limpet's store outside its cookie is told which cookie the balancer reads", async () => {
+  const cluster = await startApp({
+    middleware: `((inner) => (req, res, next) => inner((req.headers.cookie = req.headers['x-token'], req), res, next))(
+      session({ ...require('limpet/express-session').limpet(), secret: 'x' }))`,
+  });
+  const token = (await fetchOnce(cluster.url)).headers['set-cookie']?.[0]?.split(';')[0] ?? '';
+  expect(cluster.output()).not.toContain('LIMPET_OTHER_COOKIE');
+  await fetchOnce(cluster.url, { headers: { 'x-token': token } });
+  await waitUntil(() => /LIMPET_OTHER_COOKIE.*it reads JSESSIONID/.test(cluster.output()), { what: 'the warning' });
+});
 
 describe('an app whose sessions are not kept', () => {
   test.each<[string, Variant, RegExp]>([

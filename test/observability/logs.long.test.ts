@@ -62,6 +62,20 @@ test('writes to a new file after the log is moved away and SIGUSR1 is sent', asy
   expect([code, JSON.parse(stdout).path]).toEqual([0, '/']);
 });
 
+test('limpet logs --json prints each line as an object with its time, level and process', async () => {
+  const { code, stdout } = await runLimpet(['logs', 'supervisor', '--json', '--run-dir', cluster.runDir]);
+  const entries = stdout
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  expect([code, entries.length > 0]).toEqual([0, true]);
+  const file = readFileSync(join(logs(), 'supervisor.log'), 'utf8');
+  for (const { time, level, node, line } of entries) {
+    expect(node).toBe('supervisor');
+    expect(file).toContain(`${time} ${level} ${line}\n`);
+  }
+});
+
 test('logs no cookies, sessions, headers or queries in either lane, also while nodes die', async () => {
   for (const options of lanes) {
     await ask('POST', `/login?token=${query}`, options, session);

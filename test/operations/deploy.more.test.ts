@@ -22,6 +22,7 @@ test('a canary that fails too many requests is recalled by itself, and its users
   writeFileSync(app, source);
   await operate(cluster, 'canary', 'start', app, '--share', '100', '--errors', '10');
   const users = await createUsers(cluster.url, 20);
+  await expect.poll(() => operate(cluster, 'canary', 'list')).toMatch(/v1 +0 % +n1 n2 +0 .*\n *v2 +100 % +n3 +20 /);
   await waitUntil(async () => {
     await Promise.all(users.map(({ client }) => client.get('/api/me')));
     return (await cluster.status()).versions.length === 1;

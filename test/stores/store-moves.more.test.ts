@@ -95,6 +95,20 @@ describe('a cluster that changes its store', () => {
     await site.start();
     expect(await site.signedIn()).toEqual(['ann']);
   });
+
+  test('starts without the sessions of a Redis that does not reply, says so, and finds them there again', async () => {
+    const redis = await forTest(startRedis());
+    const site = new Site();
+    const onRedis = await site.start(urlOf(redis));
+    await site.signIn('ann', 'own-bob');
+    await onRedis.stop();
+    redis.signal('SIGSTOP');
+    expect((await site.start()).output()).toMatch(/the sessions stay in redis:.*it does not reply/);
+    expect(await site.signedIn()).toEqual([]);
+    redis.signal('SIGCONT');
+    await site.start(urlOf(redis));
+    expect(await site.signedIn()).toEqual(['ann', 'own-bob']);
+  });
 });
 
 describe('an app that moves its sessions from connect-redis', () => {
