@@ -163,7 +163,7 @@ describe('the workers of a quiet site', () => {
       for (const id of ids) primary.request(id, null);
     }
     buddy.nowMs = primary.nowMs + lifetimes.idleMs;
-    buddy.engine.enter({ ...view, number: 2, ring: [ring[1]], members: { [ring[1]]: members[ring[1]] } } as View);
+    buddy.engine.enter({ ...view, number: 2, ring: [ring[1]], members: { [ring[1]]: view.members[ring[1]] } } as View);
     expect(buddy.request(ids[0] as SessionId, null).id).toBe(ids[0]);
     buddy.nowMs += graceMs + 1;
     expect(buddy.engine.open(ids[1] as SessionId, 'f'.repeat(32) as RequestId)).toBeNull();
