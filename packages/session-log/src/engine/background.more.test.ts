@@ -8,7 +8,7 @@ import { type LogFiles, nodeFiles } from '../files/log-files.ts';
 import { SessionLog } from '../files/session-log.ts';
 import { cachedPerTurn, tidyEveryMs, turnMs } from './background-limits.ts';
 
-import { lifetimes, ring, startWorkers, type TestWorker, view } from './workers.test-suite.ts';
+import { type EngineWorker, lifetimes, ring, startWorkers, view } from './workers.test-suite.ts';
 
 test('ends a turn early when another log reads slowly, and reads for longer after a late turn', () => {
   const [writer, follower] = startWorkers();
@@ -117,7 +117,7 @@ test('caches only the sessions that are used again while a flood of new ones las
 
 describe('the workers of a quiet site', () => {
   /** Lets the time pass, and then takes as many turns as a backlog of a few thousand entries needs. */
-  function pass(workers: readonly TestWorker[], ms: number): void {
+  function pass(workers: readonly EngineWorker[], ms: number): void {
     for (const worker of workers) worker.nowMs += ms;
     for (let left = 100; left > 0; left -= 1) for (const worker of workers) worker.turn(1);
   }
@@ -218,13 +218,13 @@ describe('the workers of a quiet site', () => {
 
 describe('workers that share a small budget', () => {
   const bytesMax = 4 * 1024 ** 2;
-  const visit = (worker: TestWorker): SessionId => worker.request(null, 4_000, { isEvictable: true }).id;
-  const signIn = (worker: TestWorker): SessionId => worker.request(visit(worker), null).id;
-  const countEnded = ({ log }: TestWorker, ids: readonly SessionId[]): number =>
+  const visit = (worker: EngineWorker): SessionId => worker.request(null, 4_000, { isEvictable: true }).id;
+  const signIn = (worker: EngineWorker): SessionId => worker.request(visit(worker), null).id;
+  const countEnded = ({ log }: EngineWorker, ids: readonly SessionId[]): number =>
     ids.filter((id) => log.find(id)?.isDeleted !== false).length;
 
   /** Makes sessions at one worker until all take this share of the budget. Both workers have a turn after each. */
-  function fill(workers: readonly TestWorker[], share: number, make: () => SessionId): readonly SessionId[] {
+  function fill(workers: readonly EngineWorker[], share: number, make: () => SessionId): readonly SessionId[] {
     const ids: SessionId[] = [];
     while (workers.every(({ log }) => log.room.usage.liveBytes < share * bytesMax)) {
       ids.push(make());
@@ -269,7 +269,7 @@ describe('workers that share a small budget', () => {
   });
 
   test('evict the sessions that never came back by their age, whether they are provisional or have no lifetime', () => {
-    const workers = startWorkers(nodeFiles, bytesMax).slice(0, 2) as [TestWorker, TestWorker];
+    const workers = startWorkers(nodeFiles, bytesMax).slice(0, 2) as [EngineWorker, EngineWorker];
     const [worker] = workers;
     const crawl = (): SessionId => worker.request(null, 4_000, { isProvisional: true }).id;
     const kept = [signIn(worker), worker.request(crawl(), null).id];
@@ -296,7 +296,7 @@ describe('workers that share a small budget', () => {
   test('read more in a turn while room is short, to keep up with compaction', () => {
     const [writer, follower] = startWorkers(nodeFiles, bytesMax);
     const ids = fill([writer, follower], 0.7, () => visit(writer));
-    const versionOf = ({ log }: TestWorker) => log.find(ids[0] as SessionId)?.version;
+    const versionOf = ({ log }: EngineWorker) => log.find(ids[0] as SessionId)?.version;
     for (let turns = 0; turns < 2; turns += 1) {
       for (let left = 100; left > 0; left -= 1) writer.request(ids[0] as SessionId, 4_000);
       follower.turn(tidyEveryMs);

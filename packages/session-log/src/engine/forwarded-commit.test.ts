@@ -3,7 +3,7 @@ import { type CommitInput, emptyInput, type RequestId, type SessionId } from '@l
 import type { SessionHandle } from '@limpet/session';
 import { describe, expect, test } from 'vitest';
 import { handoverMs } from './handovers.ts';
-import { ring, startWorkers, type TestWorker, view } from './workers.test-suite.ts';
+import { type EngineWorker, ring, startWorkers, view } from './workers.test-suite.ts';
 
 const newRequest = (): RequestId => randomBytes(16).toString('hex') as RequestId;
 
@@ -13,7 +13,11 @@ const setting = (name: string, value: number): CommitInput => ({
 });
 
 /** Makes one request at the primary, and returns the attributes that it leaves. */
-function visit({ engine }: TestWorker, id: SessionId, input?: CommitInput): Record<string, number | undefined> | null {
+function visit(
+  { engine }: EngineWorker,
+  id: SessionId,
+  input?: CommitInput,
+): Record<string, number | undefined> | null {
   const request = newRequest();
   const handle = engine.open(id, request) as SessionHandle | null;
   if (handle !== null && input !== undefined) expect(engine.commit(handle, request, input)).toEqual({ kind: 'safe' });

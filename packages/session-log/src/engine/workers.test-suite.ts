@@ -31,7 +31,7 @@ export const lifetimes = { deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36
 let requests = 0;
 
 /** An engine whose turns and clock the test controls. The clock also advances by `readingMs` whenever it is read. */
-export class TestWorker {
+export class EngineWorker {
   readonly log: SessionLog;
   readonly engine: LogEngine;
   nowMs = 1_800_000_000_000;
@@ -105,12 +105,15 @@ export class TestWorker {
   }
 }
 
-export function startWorkers(files = nodeFiles, bytesMax?: number): readonly [TestWorker, TestWorker, folder: string] {
+export function startWorkers(
+  files = nodeFiles,
+  bytesMax?: number,
+): readonly [EngineWorker, EngineWorker, folder: string] {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-log-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const workers = [
-    new TestWorker(folder, ring[0], files, bytesMax),
-    new TestWorker(folder, ring[1], files, bytesMax),
+    new EngineWorker(folder, ring[0], files, bytesMax),
+    new EngineWorker(folder, ring[1], files, bytesMax),
   ] as const;
   for (const worker of workers) worker.turn();
   return [...workers, folder];
