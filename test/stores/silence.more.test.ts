@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
 import {
   begin,
+  inputOf,
   openNode,
   read,
   until,
@@ -41,6 +43,20 @@ describe.each([
     await until(isServed, 'the new connection');
     expect(await read(node, id)).toEqual({ n: 1 });
     expect(await write(node, id, { n: 2 })).toBe('safe');
+  });
+
+  test.skipIf(!hasProgram(program))('a stop ends an unanswered write with an unknown outcome', async () => {
+    const server = await forTest(start());
+    const { node } = await openLogged(`${store}://127.0.0.1:${server.port}`, { timeoutMs: 3_600_000 });
+    const request = nextRequest();
+    const held = await node.open(await begin(node, { n: 1 }), request);
+    if (held === null) throw new Error('no session');
+    server.signal('SIGSTOP');
+    ends.push(() => server.signal('SIGCONT'));
+    const verdict = node.commit(held, request, inputOf({ n: 2 }));
+    expect(await node.settle(0)).toBe(1);
+    await node.stop();
+    expect(await verdict).toEqual({ kind: 'unknown', why: 'deadline' });
   });
 });
 

@@ -109,6 +109,21 @@ describe('a cluster that changes its store', () => {
     await site.start(urlOf(redis));
     expect(await site.signedIn()).toEqual(['ann', 'own-bob']);
   });
+
+  test('takes the sessions from a full Redis, warns that it still has them, and undoes no sign-out', async () => {
+    const redis = await forTest(startRedis());
+    const site = new Site();
+    const onRedis = await site.start(urlOf(redis));
+    await site.signIn('ann', 'bob');
+    await onRedis.stop();
+    await ask(redis, 'CONFIG', 'SET', 'maxmemory', '1');
+    expect((await site.start()).output()).toMatch(/redis:.* still offers the sessions to other machines.*OOM/);
+    expect(await site.signedIn()).toEqual(['ann', 'bob']);
+    await site.ask('bob', 'out');
+    await ask(redis, 'CONFIG', 'SET', 'maxmemory', '0');
+    await site.start(urlOf(redis));
+    expect(await site.signedIn()).toEqual(['ann']);
+  });
 });
 
 describe('an app that moves its sessions from connect-redis', () => {
