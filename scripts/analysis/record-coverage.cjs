@@ -34,6 +34,8 @@ function record() {
 try {
   if (isMainThread) record();
 } catch (error) {
-  // Some tests start a process as another user, or under Node's permission model.
-  if (error.code !== 'EACCES' && error.code !== 'ERR_ACCESS_DENIED') throw error;
+  // Some tests start a process as another user, on a read-only root, or under Node's permission model.
+  const cannotWrite = ['EACCES', 'EROFS', 'ERR_ACCESS_DENIED'].includes(error.code);
+  // The main process of `node --test` has no inspector, and throws a string.
+  if (!cannotWrite && !String(error).includes('without a V8::Inspector')) throw error;
 }
