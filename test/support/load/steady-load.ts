@@ -12,22 +12,32 @@ export interface SteadyLoad {
 
 const isRefused = (error: unknown): boolean => Object(error).code === 'ECONNREFUSED';
 
+/** The kernel resets a connection whose request nobody has read. A request that is read and dropped ends in a hang-up, without a `syscall`. */
+const isUnread = (error: unknown): boolean => Object(error).code === 'ECONNRESET' && 'syscall' in Object(error);
+
 /**
  * Sends requests at a fixed rate, each on a new connection, without waiting for earlier responses. A refused connection
- * means that the cluster has stopped, so it ends the load and is not a failure.
+ * means that the cluster has stopped, so it ends the load and is not a failure. Neither is an unread request after
+ * the last one that was served: it has arrived just as the port closed, which no server can prevent (docs/http.md).
  */
 export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoad {
   const failures: string[] = [];
   const open = new Set<Promise<void>>();
+  const unread: number[] = [];
+  let sent = 0;
   let answered = 0;
+  let lastAnswered = 0;
   const timer = setInterval(() => {
+    const number = ++sent;
     const exchange = fetchOnce(url, { headers: { connection: 'close' }, timeoutMs: hangMs }).then(
       (response) => {
         answered += 1;
+        lastAnswered = Math.max(lastAnswered, number);
         if (response.status !== 200) failures.push(`${response.status} ${response.outcome}`);
       },
       (error: unknown) => {
         if (isRefused(error)) clearInterval(timer);
+        else if (isUnread(error)) unread.push(number);
         else failures.push(String(error));
       },
     );
@@ -44,7 +54,8 @@ export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoa
     async end() {
       clearInterval(timer);
       await Promise.all(open);
-      return failures;
+      const skipped = unread.filter((number) => number < lastAnswered);
+      return [...failures, ...skipped.map((number) => `request ${number} was reset while the port was open`)];
     },
   };
 }
