@@ -1,7 +1,9 @@
 // `npm run coverage` preloads this into every process. NODE_V8_COVERAGE writes only at an exit, and the tests end most processes with
 // SIGKILL. So each process appends V8's counts to a file while it runs, and a kill loses only those since the last write.
+const children = require('node:child_process');
 const { openSync, writeSync } = require('node:fs');
 const { Session } = require('node:inspector');
+const { syncBuiltinESMExports } = require('node:module');
 const { join } = require('node:path');
 const { isMainThread } = require('node:worker_threads');
 
@@ -31,6 +33,17 @@ function record() {
   globalThis[Symbol.for('limpet.coverage')] = { write, everyMs };
 }
 
+/** Limpet takes all preloads out of its balancers' NODE_OPTIONS, so they get this file as an argument. */
+function reachBalancers() {
+  const { spawn } = children;
+  children.spawn = (file, args, options) => {
+    const isBalancer = file === process.execPath && options?.env?.LIMPET_RUN?.includes('"role":"balancer"');
+    return spawn(file, isBalancer ? ['--require', __filename, ...args] : args, options);
+  };
+  syncBuiltinESMExports();
+}
+
+reachBalancers();
 try {
   if (isMainThread) record();
 } catch (error) {
