@@ -30,6 +30,21 @@ const processes = async (): Promise<string> => (await host.attempt('pgrep -a -u 
 const errors = (): Promise<string> => host.run('journalctl --sync\njournalctl -u shop -p err -o cat');
 
 describe('limpet service install', () => {
+  test.each([
+    ['start', 'use install or uninstall'],
+    ['install', 'needs a file'],
+    ['install app.mjs --name My_Shop', 'cannot name a service'],
+    ['install app.mjs --store redis://:secret@127.0.0.1', 'put the password of --store into the configuration file'],
+    ['install app.mjs --port 0', 'needs a fixed port'],
+    ['install app.mjs --shared uploads', 'use --writable'],
+    ['install app.mjs --git', '--git needs git'],
+    ['install /srv/shop/app.mjs --git', 'name the app relative to this one'],
+    ['uninstall shop', 'takes only --name'],
+    ['uninstall --name shop', 'no such service'],
+  ])('says what is wrong with "service %s"', async (words, reason) => {
+    expect(await refusal(`node_modules/.bin/limpet service ${words}`)).toContain(reason);
+  });
+
   test('refuses what cannot work, and leaves nothing behind', async () => {
     const install = 'npx limpet service install';
     expect(await refusal(`${install} ap.mjs`)).toContain('ap.mjs');

@@ -184,3 +184,88 @@ describe('a folder of migrations that 0.3.0 has taken for data', () => {
     expect(await read('db/002.sql db/rows.json')).toBe('right\nrows');
   });
 });
+
+describe('an app in a clone on another file system than /var', () => {
+  const app = appAt(host, '/srv/wiki', 8130);
+  const state = '/var/lib/wiki';
+  const git = 'git -c user.name=test -c user.email=test@localhost';
+  const readData = async (): Promise<readonly string[]> => [await app.get('/rows'), await app.get('/uploads/a')];
+
+  test("has its configuration run by the file's owner, not by root, before the service has a user", async () => {
+    await app.create();
+    await host.run('cd /srv\nmv wiki moved\nmkdir wiki\nmount -t tmpfs none wiki\ncp -aT moved wiki\nuseradd editor');
+    await app.run(
+      `echo 'throw new Error("uid " + process.getuid())' >limpet.config.mjs\nchown editor limpet.config.mjs`,
+    );
+    expect(await app.refusal(app.install)).toContain(
+      `as the user editor: Error: uid ${await host.run('id -u editor')}`,
+    );
+    await app.run('rm limpet.config.mjs');
+  });
+
+  test('has its data in the old place after an install for pushes that fails', async () => {
+    await app.run(
+      `echo fonts >>.gitignore\nmkdir fonts\necho a >fonts/a.woff\ngit init -q\ngit add -A\n${git} commit -qm a`,
+    );
+    await app.run(`${app.install} --writable uploads --writable shop.db\necho 'throw 1' >broken.mjs`);
+    expect([await app.put('/rows/a'), await app.put('/uploads/a')]).toEqual(['saved', 'saved']);
+    const before = await list('/srv/wiki', '.');
+    expect(await app.refusal(`${app.install.replace('app.mjs', 'broken.mjs')} --git`)).toContain('serves as before');
+    expect(await list('/srv/wiki', '.')).toBe(before);
+    expect(await readData()).toEqual(['a', 'bytes of /uploads/a']);
+  });
+
+  test('keeps its data in pushes, and is told of ignored files that a push does not bring', async () => {
+    expect(await app.run('limpet service install --git')).toMatch(/git ignores fonts, .*--shared fonts/);
+    expect(await app.push('true')).toContain('serves all users');
+    expect(await readData()).toEqual(['a', 'bytes of /uploads/a']);
+    expect(await host.run(`realpath ${state}/current/uploads`)).toBe('/srv/wiki/uploads');
+  });
+
+  test('deploys a push after the one that is being built, and skips one that a later push has replaced', async () => {
+    const build = 'touch /dev/shm/building; until test -e /run/built; do sleep 0.1; done';
+    const pushes = [app.push(`echo 1 >version\nnpm pkg set scripts.build='${build}'`)];
+    await host.until('test -e /dev/shm/building');
+    for (const version of [2, 3]) {
+      pushes.push(app.push(`echo ${version} >version`));
+      // The kernel lists the lock's socket once for its holder, and once for each push that waits.
+      await host.until(`test $(grep -c limpet-push.sock /proc/net/unix) = ${version}`);
+    }
+    await host.run('touch /run/built');
+    expect(await Promise.all(pushes)).toEqual([
+      expect.stringContaining('serves all users'),
+      expect.stringMatching(/This one waits.*a later push has replaced this one/s),
+      expect.stringMatching(/This one waits.*serves all users/s),
+    ]);
+    expect(await host.run(`cat ${state}/previous/version ${state}/current/version`)).toBe('1\n3');
+  });
+
+  test('takes a push after one that was killed, and names its submodules and the files of Git LFS', async () => {
+    await host.run('rm /run/built /dev/shm/building');
+    const killed = app.push('true');
+    await host.until('test -e /dev/shm/building');
+    await host.run('pkill -KILL -u wiki -f "limpet.* receive "\ntouch /run/built');
+    expect(await killed).not.toContain('serves all users');
+    await host.run(`test -S ${state}/repo.git/limpet-push.sock`);
+    const submodule = `git init -q theme\n${git} -C theme commit -q --allow-empty -m a`;
+    const output = await app.push(`${submodule}\necho 'version https://git-lfs.github.com/spec/v1' >film.mp4`);
+    expect(output).toMatch(/submodules are empty.*: theme\..*Git LFS for these files: film\.mp4\..*serves all users/s);
+  });
+
+  test('refuses a release without Limpet', async () => {
+    expect(await app.push('npm pkg set scripts.build="rm node_modules/.bin/limpet"')).toContain(
+      'Nothing was deployed: the release has no Limpet',
+    );
+    expect(await readData()).toEqual(['a', 'bytes of /uploads/a']);
+  });
+
+  test('names data that the old release has got during a deploy, and stops the next push for it', async () => {
+    const old = await host.run(`realpath ${state}/current`);
+    const write = `(await import('node:fs')).writeFileSync('${old}/orders.json', '[1]');`;
+    expect(await app.push(`npm pkg delete scripts\necho "${write}" >>app.mjs`)).toContain(
+      `during the deploy, the app has written orders.json in ${old}`,
+    );
+    expect(await app.push('true')).toMatch(/Nothing was deployed.*--shared orders\.json/s);
+    expect(await host.run(`cat ${old}/orders.json`)).toBe('[1]');
+  });
+});
