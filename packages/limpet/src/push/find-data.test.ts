@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import fc from 'fast-check';
@@ -37,8 +37,11 @@ execFileSync('sh', ['-c', 'git init -q && git add -A && git -c user.name=a -c us
 const repository = new GitRepository(join(fresh, '.git'));
 const commit = repository.run('rev-parse', 'HEAD') ?? '';
 
-/** `made` is what the release had when it was ready, and `written` what the app has written since. */
-function compare(written: Files, { made = code, name = `20200101-000000-${commit}`, hasRecord = true } = {}) {
+/** `made` is what the release had when it was ready, and `written` and `links` what the app has added since. */
+function compare(
+  written: Files,
+  { made = code, name = `20200101-000000-${commit}`, hasRecord = true, links = {} as Files } = {},
+) {
   const old = join(site, 'releases', name);
   for (const path of [old, besideRelease('made', old)]) rmSync(path, { recursive: true, force: true });
   write(old, { ...made, 'node_modules/a/package.json': '' }, 1_000);
@@ -47,6 +50,7 @@ function compare(written: Files, { made = code, name = `20200101-000000-${commit
     utimesSync(besideRelease('made', old), 2_000, 2_000);
   }
   write(old, written);
+  for (const [path, target] of Object.entries(links)) symlinkSync(target, join(old, path));
   const next = { folder: fresh, pushed: new Set(Object.keys(code)), replaced: old };
   const { data, others } = findData(old, next, repository, () => false);
   return { data: data.places, others: others.names };
@@ -154,4 +158,10 @@ test.each([
 test("advises no folder that has a build's files", () => {
   const made = { ...code, 'generated/client.js': 'built' };
   expect(compare(filled('generated/orders.db'), { made }).data).toEqual(['generated/orders.db']);
+});
+
+test('takes a new link to a folder outside the release for data, and only names other links', () => {
+  write(site, { 'disk/a.jpg': 'photo' });
+  const links = { photos: join(site, 'disk'), inner: 'app.js', broken: 'nowhere' };
+  expect(compare({}, { links })).toEqual({ data: ['photos'], others: ['broken', 'inner'] });
 });
