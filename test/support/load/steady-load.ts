@@ -18,7 +18,7 @@ const isUnread = (error: unknown): boolean => Object(error).code === 'ECONNRESET
 /**
  * Sends requests at a fixed rate, each on a new connection, without waiting for earlier responses. A refused connection
  * means that the cluster has stopped, so it ends the load and is not a failure. Neither is an unread request after
- * the last one that was served: it has arrived just as the port closed, which no server can prevent (docs/http.md).
+ * the last one that was served: it has arrived just as the port closed (docs/http.md).
  */
 export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoad {
   const failures: string[] = [];
