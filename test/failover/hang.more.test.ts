@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
-import { endClusters, type LogLine, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { type LogLine, type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { stopAtOnce } from '../support/double-failure.ts';
 import { useRealTimes } from '../support/failure-times.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
@@ -11,14 +11,14 @@ import { untilInFlight } from '../traffic/busy.ts';
 useRealTimes();
 
 let cluster: SpawnedCluster;
-beforeAll(async () => {
-  cluster = await startClusterForFile({ flags: ['--hang-kill', '10s', '--deadline', '60s'] });
+// The tests share no cluster: after one test's large POST, its connection cannot prove that the next test's request was not read.
+beforeEach(async () => {
+  cluster = await startCluster({ flags: ['--hang-kill', '10s', '--deadline', '60s'] });
 });
-afterAll(() => endClusters());
 
 const nodes = ['n1', 'n2', 'n3', 'n4'];
-const said = (change: string, node: string, since = 0): readonly LogLine[] =>
-  cluster.events.slice(since).filter((line) => line.event === 'health' && line.change === change && line.node === node);
+const said = (change: string, node: string): readonly LogLine[] =>
+  cluster.events.filter((line) => line.event === 'health' && line.change === change && line.node === node);
 
 const reasonOf = async (node: string): Promise<string> =>
   (await cluster.status()).nodes.find(({ id }) => id === node)?.reason ?? '';
@@ -51,7 +51,6 @@ test('kills no worker and loses nothing if all workers pause together for longer
 });
 
 test('gives a stopped worker no new sessions, then kills it, and its users keep all their writes', async () => {
-  const since = cluster.events.length;
   const load = startLoad(await createUsers(cluster.url, 40));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
   const { pid, release } = await stopSuspect('n2');
@@ -69,8 +68,8 @@ test('gives a stopped worker no new sessions, then kills it, and its users keep 
   const tally = await load.end();
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);
-  expect(said('suspect', 'n2', since).filter(({ clock }) => clock === 'process')).toHaveLength(1);
-  expect(said('kill', 'n2', since)).toHaveLength(1);
+  expect(said('suspect', 'n2').filter(({ clock }) => clock === 'process')).toHaveLength(1);
+  expect(said('kill', 'n2')).toHaveLength(1);
   expect(status.lastDeaths.at(-1)?.how).toMatch(/^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s$/);
 });
 
@@ -90,20 +89,19 @@ test('POSTs that a hung worker has not read run once on another node, whatever t
 });
 
 test('kills a worker whose loop is blocked, keeps its sessions, and lets the guilty request block no second worker', async () => {
-  const since = cluster.events.length;
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
   const blocking = new Client(cluster.url).get('/block?ms=600000&idle', { headers: { cookie: user.cookieHeader } });
-  await waitUntil(() => said('suspect', node, since).length > 0, { what: `${node} to be suspect` });
-  expect(said('suspect', node, since)[0]?.clock).toBe('loop');
+  await waitUntil(() => said('suspect', node).length > 0, { what: `${node} to be suspect` });
+  expect(said('suspect', node)[0]?.clock).toBe('loop');
   const response = await user.get('/api/counter');
   expect([response.status, response.json().count]).toEqual([200, 1]);
-  expect(said('kill', node, since)[0]?.message).toMatch(
+  expect(said('kill', node)[0]?.message).toMatch(
     /its loop has been blocked for \d{2,}\.\d s, and --hang-timeout allows 10 s$/,
   );
   const hung = await blocking;
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);
   await cluster.settled();
-  expect(nodes.flatMap((name) => said('kill', name, since))).toHaveLength(1);
+  expect(nodes.flatMap((name) => said('kill', name))).toHaveLength(1);
   expect((await user.get('/api/counter')).status).toBe(200);
 });
