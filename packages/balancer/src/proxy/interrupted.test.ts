@@ -88,6 +88,29 @@ describe('when a blocked worker dies', () => {
     expect(urlsAt(cluster.worker(n2))).toEqual(['/click']);
   });
 
+  test.each([
+    { result: 'has not run', bytes: 8_000, prior: undefined },
+    { result: 'may have run', bytes: 40_000, prior: 'nothing' },
+  ])('an unread POST $result if it follows one of $bytes bytes on its connection', async ({ bytes, prior }) => {
+    cluster = new TestCluster({ nodes: 2, welcome: { deadlineMs: 60_000 } });
+    const sockets: Socket[] = [];
+    port = await cluster.start((request, response) => {
+      sockets.push(request.socket);
+      respond(request, response);
+    });
+    cookie = `Cookie: JSESSIONID=${cluster.sessionAt(n1)}`;
+    await raw(port, post('/first', bytes));
+    await letBalancerRun();
+    sockets[0]?.pause();
+    const second = raw(port, post('/second'));
+    await letBalancerRun();
+    cluster.worker(n1).die();
+    cluster.publishWithout([n1]);
+    await second;
+    expect(urlsAt(cluster.worker(n1))).toEqual(['/first']);
+    expect(cluster.worker(n2).received.map(({ headers }) => headers['limpet-prior'])).toEqual([prior]);
+  });
+
   test("a session's next write is sent only when the app has got the one before", async () => {
     const responses: ServerResponse[] = [];
     const end = await startBlocked(2, 0, (_, response) => void responses.push(response));
