@@ -11,14 +11,17 @@ import { untilInFlight } from '../traffic/busy.ts';
 useRealTimes();
 
 let cluster: SpawnedCluster;
+/** The number of events before the test began. */
+let since: number;
 // The tests share no cluster: after one test's large POST, its connection cannot prove that the next test's request was not read.
 beforeEach(async () => {
   cluster = await startCluster({ flags: ['--hang-kill', '10s', '--deadline', '60s'] });
+  since = cluster.events.length;
 });
 
 const nodes = ['n1', 'n2', 'n3', 'n4'];
 const said = (change: string, node: string): readonly LogLine[] =>
-  cluster.events.filter((line) => line.event === 'health' && line.change === change && line.node === node);
+  cluster.events.slice(since).filter((line) => line.event === 'health' && line.change === change && line.node === node);
 
 const reasonOf = async (node: string): Promise<string> =>
   (await cluster.status()).nodes.find(({ id }) => id === node)?.reason ?? '';
