@@ -89,9 +89,9 @@ describe('when a blocked worker dies', () => {
   });
 
   test.each([
-    { result: 'has not run', bytes: 8_000, prior: undefined },
-    { result: 'may have run', bytes: 40_000, prior: 'nothing' },
-  ])('an unread POST $result if it follows one of $bytes bytes on its connection', async ({ bytes, prior }) => {
+    { result: 'unread', bytes: 8_000, prior: undefined },
+    { result: 'running', bytes: 40_000, prior: 'nothing' },
+  ])('a waiting POST counts as $result after one of $bytes bytes on its connection', async ({ bytes, prior }) => {
     cluster = new TestCluster({ nodes: 2, welcome: { deadlineMs: 60_000 } });
     const sockets: Socket[] = [];
     port = await cluster.start((request, response) => {
