@@ -233,6 +233,26 @@ describe('the user of a service', () => {
     await mail.run('pgrep -u bob -f app.mjs\nlimpet service uninstall');
   });
 
+  test('can be root, whose commands then reach the cluster', async () => {
+    const wiki = appAt(host, '/srv/wiki2', 8150);
+    await wiki.create();
+    await wiki.run(`timeout 120 ${wiki.install} --user root`);
+    expect(await wiki.get('/')).toBe('visit 1');
+    for (const command of ['limpet status', 'limpet check', 'systemctl reload wiki2', 'limpet deploy --over 0s'])
+      await wiki.run(`timeout 60 ${command}`);
+    expect(await wiki.get('/')).toBe('visit 2');
+    await wiki.run('limpet service uninstall');
+  });
+
+  test('can be root for a service without an app, which root can then check', async () => {
+    const front = appAt(host, '/srv/front', 8160);
+    await front.create();
+    const flags = '--upstream one=http://127.0.0.1:8162 --port 8160 --admin-port 8161 --user root';
+    await front.run(`timeout 120 npx limpet service install ${flags}`);
+    expect(await front.run('timeout 60 limpet check')).toContain('8160');
+    await front.run('limpet service uninstall');
+  });
+
   test('takes pushes with a key in the file that the install names, also if useradd has made no home', async () => {
     const docs = appAt(host, '/srv/docs', 8140);
     await docs.create();

@@ -73,12 +73,15 @@ function noCluster(call: Invocation, dir: string): LimpetError {
   return new LimpetError('LIMPET_NO_CLUSTER', { dir });
 }
 
+const runsAsRoot = (service: Service): boolean => findAccount(userOf(service))?.uid === 0;
+
 /** A run directory lists processes to signal and files to delete, so root leaves it to its owner. */
 function targetOfRunDir(typed: Invocation, runDir: string): Target {
   const call = withRunDir(typed, runDir);
   if (!isRoot()) return { kind: 'here', call };
   const service = readServices().find((one) => one.runDir === runDir);
-  if (service !== undefined) return { kind: 'service', service };
+  // The Limpet of root's own service comes here too, and must not start itself again.
+  if (service !== undefined && !runsAsRoot(service)) return { kind: 'service', service };
   if (findUntrusted(runDir) === null) return { kind: 'here', call };
   const stat = statOrNull(runDir);
   if (stat === null) throw noCluster(call, runDir);
@@ -158,8 +161,10 @@ export function findCheckTarget(call: Invocation): Target {
   const { runDir, namesRunDir, config } = readNamed(call);
   const [file] = config === null ? findConfigFiles(call.folder) : [config];
   const services = readServices();
+  // The Limpet of root's own service comes here too. Without an app to check, it would start itself again.
+  const canPassOn = (service: Service): boolean => service.start.words.length > 0 || !runsAsRoot(service);
   const findService = (): Service | undefined => {
-    if (namesRunDir) return isRoot() ? services.find((one) => one.runDir === runDir) : undefined;
+    if (namesRunDir) return isRoot() ? services.find((one) => one.runDir === runDir && canPassOn(one)) : undefined;
     if (findDistrust(runDir, true) === null && isRunning(runDir)) return undefined;
     const local = findServiceAt(services, call.folder);
     if (local !== undefined || file !== undefined || existsSync(runDir)) return local;
