@@ -64,7 +64,7 @@ export interface BalancerOptions {
   /** The listener that redirects plain HTTP to HTTPS, if that is configured. */
   readonly redirect: ListenTarget;
   readonly log: Logger & { level?: string };
-  /** SessionPins the defaults in limits.ts. */
+  /** Overrides the defaults in limits.ts. */
   readonly bounds?: {
     readonly tunnels?: number;
     readonly proxyWaiting?: number;
