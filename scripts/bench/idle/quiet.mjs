@@ -4,8 +4,7 @@
 import { Agent } from 'node:http';
 import { bytesOfLogs } from '../../../packages/session-log/dist/index.js';
 import { exchange, pssMb, usageOf } from '../cluster.mjs';
-import { limitFlags, peerSettings } from '../settings.mjs';
-import { copyBuild, startLimpet, startPeer } from '../stacks/setups.mjs';
+import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
 
 const counts = (process.env.SESSIONS_COUNT ?? '200,50000,200000').split(',').map(Number);
@@ -19,13 +18,12 @@ const usersMax = process.env.BULK ? 5_000 : Number.POSITIVE_INFINITY;
 const storedPerRequest = 250;
 const peakSampleMs = 1_000;
 
-const peerName = 'nginx+limit';
 const starts = {
-  'Limpet+limit': () => startLimpet({ SESSIONS: 'memory' }, { nodes, flags: limitFlags() }),
+  Limpet: () => startLimpet({ SESSIONS: 'memory' }, { nodes }),
   ...(process.env.BEFORE && {
     'Limpet before': () => startLimpet({ SESSIONS: 'memory' }, { nodes, build: copyBuild(process.env.BEFORE) }),
   }),
-  [peerName]: () => startPeer(peerSettings()[peerName], { nodes }),
+  [peerName]: () => startPeer({}, nodes),
 };
 
 async function fill({ url, load }, sessions) {
