@@ -178,7 +178,11 @@ const builds = new Map<string, Promise<string>>();
 async function prepare({ app, usesGetSession, build: command, output, within = '' }: Framework): Promise<string> {
   const building = builds.get(app) ?? build(app, usesGetSession ? ['account.js'] : [], command);
   builds.set(app, building);
-  if (output === undefined) return building;
+  if (output === undefined) {
+    // The end of a test removes the folder in which its cluster has run.
+    builds.delete(app);
+    return building;
+  }
   const copy = temporaryFolder();
   cpSync(join(await building, output), copy, { recursive: true, verbatimSymlinks: true });
   return join(copy, within);

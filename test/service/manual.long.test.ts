@@ -187,7 +187,7 @@ describe('a new machine', () => {
   });
 
   test('serves the release that the link names after a restart, and its sessions after a reboot', async () => {
-    await host.run(rollBack.replace('limpet rollback', restart));
+    await host.run(`cd /var/lib/shop\nrunuser -u shop -- ln -sfn "$(readlink previous)" current\n${restart}`);
     expect(await visit(host)).toBe('push10 10');
     await expectOwnFiles('restarted');
     await host.reboot();

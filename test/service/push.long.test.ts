@@ -161,7 +161,7 @@ process.on('SIGTERM', () => {
     await host.run(`echo rows | runuser -u notes -- tee ${file} /var/lib/notes/current/nightly`);
     await shareAsTold(await push());
     expect(await push()).not.toContain('Nothing was deployed');
-    expect([await host.run(`cat ${file}`), await app.get('/')]).toEqual(['rows', 'abcd']);
+    expect([await host.run(`cat ${file}`), await app.get('/')]).toEqual(['rows', 'abcde']);
     expect(await app.run("stat -c '%U %F' nightly")).toBe('root regular file');
     await app.run('test ! -L node_modules/express/orders.db\nlimpet service uninstall');
   });
