@@ -179,7 +179,7 @@ async function prepare({ app, usesGetSession, build: command, output, within = '
   const building = builds.get(app) ?? build(app, usesGetSession ? ['account.js'] : [], command);
   builds.set(app, building);
   if (output === undefined) {
-    // The end of a test removes the folder in which its cluster has run.
+    // If the clone is in the temporary folder, the end of a test removes the folder in which its cluster has run.
     builds.delete(app);
     return building;
   }
