@@ -8,10 +8,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
-import { listLimpets, listProxies, startProxy } from './crowds/settings.mjs';
-import { isSelected } from './loops.mjs';
-import { startRedis } from './redis.mjs';
-import { appFile as file, startLimpet } from './stacks/setups.mjs';
+import { copyOtherBuilds, isSelected } from './loops.mjs';
+import { listLimpets, peerSettings } from './settings.mjs';
+import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
 const nodes = 4;
 const sessions = Number(process.env.USERS ?? 5_000);
@@ -53,19 +52,16 @@ async function startOwn({ build = null, flags }) {
   return { url: cluster.url, workers: cluster.workers, kill, deploy, stop: cluster.stop };
 }
 
-/** The sessions are in Redis, so the proxy uses round robin. A killed process is started again at once, as by pm2. */
-async function startPeer(settings) {
-  const redis = await startRedis();
-  if (redis === null) throw new Error('this benchmark needs redis-server');
-  const env = { SESSIONS: 'redis', REDIS_URL: redis.url };
-  const proxy = await startProxy({ ...settings, isSticky: false }, { file, env, nodes });
+/** A killed process is started again at once, as by pm2. */
+async function startKillablePeer(settings) {
+  const peer = await startPeer(settings, { nodes });
   const kill = async (at) => {
-    const app = proxy.others[at];
+    const app = peer.backends[at];
     await stopProcess(app.child, 'SIGKILL');
     rmSync(app.address, { force: true });
-    app.child = fork(file, { env: { ...process.env, ...env, SOCKET: app.address } });
+    app.child = fork(file, { env: { ...process.env, ...peer.appEnv, SOCKET: app.address } });
   };
-  return { ...proxy, kill, stop: () => proxy.stop().then(redis.stop) };
+  return { ...peer, kill };
 }
 
 async function signIn({ url }, agent) {
@@ -158,7 +154,7 @@ async function measureAround({ url, users, agent, capacity, workers }, rate, act
 
 async function compare(event, sides, act, survivorsOf = () => []) {
   const { RATE } = process.env;
-  const limpets = listLimpets(file).map(([name, options]) => [name, () => startOwn(options)]);
+  const limpets = listLimpets(copyOtherBuilds(file)).map(([name, options]) => [name, () => startOwn(options)]);
   const starts = [...limpets, ...sides].filter(([name]) => isSelected(name));
   for (const share of RATE ? [null] : shares) {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
@@ -180,7 +176,7 @@ async function compare(event, sides, act, survivorsOf = () => []) {
 export const benchAfterKill = () =>
   compare(
     'the first kill',
-    listProxies().map(([name, settings]) => [name, () => startPeer(settings)]),
+    Object.entries(peerSettings()).map(([name, settings]) => [name, () => startKillablePeer(settings)]),
     (side, round) => side.kill(round % nodes),
     ({ workers }, round) => workers.toSpliced(round % nodes, 1),
   );

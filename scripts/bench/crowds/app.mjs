@@ -3,8 +3,14 @@ import express from 'express';
 import session from 'express-session';
 import { WebSocketServer } from 'ws';
 
+async function openRedis() {
+  const [{ RedisStore }, { createClient }] = await Promise.all([import('connect-redis'), import('redis')]);
+  return new RedisStore({ client: await createClient({ url: process.env.REDIS_URL }).connect() });
+}
+
+const store = process.env.SESSIONS === 'redis' ? await openRedis() : undefined;
 const app = express();
-app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID' }));
+app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID', store }));
 app.all('/page', ({ query }, res) => {
   const render = () => {
     for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );

@@ -44,7 +44,7 @@ async function visitFor(url, cookies, forMs) {
   const visits = [];
   for (const endsAt = performance.now() + forMs; performance.now() < endsAt; await sleep(200)) {
     const cookie = cookies[visits.length % cookies.length];
-    visits.push(visit('GET /', upgrade, 101, cookie), visit('POST /', upload, 200, cookie));
+    visits.push(visit('GET /socket', upgrade, 101, cookie), visit('POST /', upload, 200, cookie));
   }
   return Promise.all(visits);
 }

@@ -1,29 +1,29 @@
 // Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<built clones, with commas> adds those versions of Limpet,
 // SIDES selects by name, and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
-import { isSelected } from '../loops.mjs';
-import { startNginx, tlsFlags } from '../proxies/contenders.mjs';
-import { forkNodeCluster, startLimpet } from '../stacks/setups.mjs';
-import { listLimpets, listProxies, startProxy } from './settings.mjs';
+import { copyOtherBuilds, isSelected } from '../loops.mjs';
+import { tlsFlags } from '../proxies/contenders.mjs';
+import { listLimpets, peerSettings } from '../settings.mjs';
+import { startLimpet, startNodeCluster, startPeer } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
 
 function listSides({ tls, lane, more }) {
   const siteFlags = [...(tls ? tlsFlags : []), ...(lane ? ['--lane', lane] : [])];
   return [
-    ...listLimpets(file, more).map(([name, { build, flags }]) => [
+    ...listLimpets(copyOtherBuilds(file), more).map(([name, { build, flags }]) => [
       name,
       () => startLimpet({}, { file, build, flags: [...flags, ...siteFlags] }),
     ]),
-    ...listProxies(more).map(([name, settings]) => [name, () => startProxy(settings, { file }, tls)]),
+    ...Object.entries(peerSettings(more)).map(([name, settings]) => [name, () => startPeer(settings, { file, tls })]),
     // It has no proxy that could end TLS.
-    ...(tls ? [] : [['node:cluster', () => forkNodeCluster({}, file)]]),
+    ...(tls ? [] : [['node:cluster', () => startNodeCluster({}, file)]]),
   ];
 }
 
-/** The only side that is not sticky, apart from `node:cluster`. */
+/** The only proxy here that avoids a blocked worker. */
 export const leastConnSide = {
-  'nginx+least_conn': () => startProxy({ start: startNginx, balance: 'least_conn' }, { file }),
+  'nginx+least_conn': () => startPeer({ ...peerSettings().nginx, balance: 'least_conn' }, { file }),
 };
 
 /**

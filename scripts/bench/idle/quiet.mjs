@@ -4,7 +4,8 @@
 import { Agent } from 'node:http';
 import { bytesOfLogs } from '../../../packages/session-log/dist/index.js';
 import { exchange, pssMb, usageOf } from '../cluster.mjs';
-import { copyBuild, peerName, startLimpet, startPeer } from '../stacks/setups.mjs';
+import { limitFlags, peerSettings } from '../settings.mjs';
+import { copyBuild, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
 
 const counts = (process.env.SESSIONS_COUNT ?? '200,50000,200000').split(',').map(Number);
@@ -18,12 +19,13 @@ const usersMax = process.env.BULK ? 5_000 : Number.POSITIVE_INFINITY;
 const storedPerRequest = 250;
 const peakSampleMs = 1_000;
 
+const peerName = 'nginx+limit';
 const starts = {
-  Limpet: () => startLimpet({ SESSIONS: 'memory' }, { nodes }),
+  'Limpet+limit': () => startLimpet({ SESSIONS: 'memory' }, { nodes, flags: limitFlags() }),
   ...(process.env.BEFORE && {
     'Limpet before': () => startLimpet({ SESSIONS: 'memory' }, { nodes, build: copyBuild(process.env.BEFORE) }),
   }),
-  [peerName]: () => startPeer({}, nodes),
+  [peerName]: () => startPeer(peerSettings()[peerName], { nodes }),
 };
 
 async function fill({ url, load }, sessions) {

@@ -61,6 +61,10 @@ const agentFor = (tls) => (tls ? new Agent({ rejectUnauthorized: false }) : unde
 /** As a configuration file names a backend. `unix`: what stands before the path of a socket there. */
 const placeOf = ({ address }, unix) => (address.startsWith('http:') ? new URL(address).host : `${unix}${address}`);
 
+const webSocketLocation = `location = /socket {
+  proxy_pass http://nodes; proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+}`;
+
 /** `perServer`: the parameters of each `server`. */
 const nginxConfiguration = (port, backends, tls, settings = {}) => {
   const { isSticky = true, keepAlive = true, perServer = '' } = settings;
@@ -68,7 +72,8 @@ const nginxConfiguration = (port, backends, tls, settings = {}) => {
   const servers = backends.map((one) => `server ${placeOf(one, 'unix:')} ${perServer};`).join(' ');
   const kept = keepAlive ? `keepalive ${keptOpen}; keepalive_requests 1000000000;` : '';
   const upstreams = `upstream nodes { ${balance && `${balance};`} ${servers} ${kept} }`;
-  return nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
+  const file = nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
+  return file.replace('location / {', (pages) => `${webSocketLocation} ${pages}`);
 };
 
 /** `lines`: further settings of the backend. */

@@ -12,7 +12,6 @@ import { startRedis } from '../redis.mjs';
 
 export const ownClone = fileURLToPath(new URL('../../../', import.meta.url));
 export const appFile = join(ownClone, 'scripts/bench/session-app.mjs');
-export const peerName = 'nginx, connect-redis, Redis';
 
 /**
  * Copies the build of a clone, with this benchmark's app beside it. Workers run the Limpet that their app would import, so the app's own
@@ -45,8 +44,8 @@ export async function startLimpet(env, { build = null, file: own = appFile, node
 }
 
 /** Calls `start` with the variables and the port of a Redis of its own, and counts that Redis among the setup's processes. */
-async function withRedis(start) {
-  const redis = await startRedis();
+async function withRedis(start, options) {
+  const redis = await startRedis(options);
   if (redis === null) throw new Error('this benchmark needs redis-server');
   const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url }, redis.port);
   return {
@@ -57,18 +56,34 @@ async function withRedis(start) {
 }
 
 export const startLimpetOnRedis = (env, options = {}) =>
-  withRedis((_, port) => startLimpet(env, { ...options, flags: ['--store', `redis://127.0.0.1:${port}`] }));
+  withRedis((_, port) =>
+    startLimpet(env, { ...options, flags: [...(options.flags ?? []), '--store', `redis://127.0.0.1:${port}`] }),
+  );
 
-export async function startBehindNginx(env, nodes = 2) {
-  const nginx = await startNginx(false, { file: appFile, env, nodes });
+export async function startBehindNginx(env) {
+  const nginx = await startNginx(false, { file: appFile, env });
   if (nginx === null) throw new Error('this benchmark needs nginx');
   const workers = nginx.others.map(({ child }) => child.pid);
   return { url: `http://127.0.0.1:${nginx.port}`, stop: nginx.stop, workers, front: nginx.pids, others: [] };
 }
 
-export const startPeer = (env = {}, nodes = 2) => withRedis((redis) => startBehindNginx({ ...env, ...redis }, nodes));
+/** A proxy with `settings` from settings.mjs. The sessions are in Redis, so it uses round robin. `backends` run with `appEnv`. */
+export function startPeer(
+  { start, appendOnly, ...settings },
+  { env = {}, file = appFile, nodes = 2, tls = false } = {},
+) {
+  const startProxy = async (redis) => {
+    const appEnv = { ...env, ...redis };
+    const proxy = await start(tls, { file, env: appEnv, nodes }, { ...settings, isSticky: false });
+    if (proxy === null) throw new Error('this benchmark needs nginx and haproxy');
+    const { port, stop, pids: front, others: backends } = proxy;
+    const workers = backends.map(({ child }) => child.pid);
+    return { url: `${tls ? 'https' : 'http'}://127.0.0.1:${port}`, stop, workers, front, backends, appEnv };
+  };
+  return withRedis(startProxy, { appendOnly });
+}
 
-export async function forkNodeCluster(env, file) {
+async function forkNodeCluster(env, file) {
   const child = fork(new URL('cluster-app.mjs', import.meta.url), [file], {
     env: { ...process.env, ...env, PORT: '0' },
   });
@@ -80,4 +95,5 @@ export async function forkNodeCluster(env, file) {
   return { url: `http://127.0.0.1:${port}`, stop, workers, front: [child.pid] };
 }
 
-export const startNodeCluster = (env = {}) => withRedis((redis) => forkNodeCluster({ ...env, ...redis }, appFile));
+export const startNodeCluster = (env = {}, file = appFile) =>
+  withRedis((redis) => forkNodeCluster({ ...env, ...redis }, file), { appendOnly: true });

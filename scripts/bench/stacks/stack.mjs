@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, residentMb } from '../cluster.mjs';
+import { limitFlags, peerSettings } from '../settings.mjs';
 import { createLoad } from '../write-load.mjs';
 import {
   copyBuild,
-  peerName,
   startBehindNginx,
   startLimpet,
   startLimpetOnRedis,
@@ -40,6 +40,9 @@ const allLoads = {
 
 /** The lines of a cart, by the size of its JSON. */
 const linesByKb = { 0.3: 3, 3: 30, 21: 200, 210: 2_000 };
+
+/** The peer of the README, and the one that needs the least CPU time. */
+const peerNames = ['nginx+limit', 'nginx+keepalive'];
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
@@ -135,14 +138,20 @@ function print(load, results, userCount = users) {
       results.get(name).map((round) => round[field]),
       0.5,
     );
+  const compareWith = (name, peer) => {
+    const ratios = results.get(name).map(({ all }, round) => all / results.get(peer)[round].all);
+    const [median, least, most] = [percentile(ratios, 0.5), Math.min(...ratios), Math.max(...ratios)];
+    return `  ${median.toFixed(2)} (${least.toFixed(2)} to ${most.toFixed(2)})`;
+  };
   const rows = [...results.keys()].map((name) => [
     name,
     ...['workers', 'front', 'others', 'all'].map((field) => `${medianOf(name, field).toFixed(0)} µs`),
-    `${(medianOf(name, 'all') / medianOf(peerName, 'all')).toFixed(2)} ×`,
     `${medianOf(name, 'mb').toFixed(0)} MB`,
+    ...peerNames.map((peer) => compareWith(name, peer)),
   ]);
   console.log(`\n${load}: Node ${process.version}, ${userCount} users, medians of ${rounds} rounds`);
-  for (const [name, ...cells] of [['', 'workers', 'in front', 'others', 'all', 'of the peer', 'memory'], ...rows])
+  const ratioHeads = peerNames.map((peer) => `× ${peer}`.padStart(21));
+  for (const [name, ...cells] of [['', 'workers', 'in front', 'others', 'all', 'memory', ...ratioHeads], ...rows])
     console.log(`  ${name.padEnd(44)}${cells.map((text) => text.padStart(12)).join('')}`);
 }
 
@@ -163,24 +172,26 @@ async function compare(starts, loads, measureAll = measure, userCount = users) {
   }
 }
 
-/** A row for this Limpet, and one for that of BEFORE. */
+/** A row for this Limpet with its limit, and one for that of BEFORE, which may have no such option. */
 const limpetRows = (name, env, start = startLimpet) => ({
-  [`Limpet, ${name}`]: () => start(env),
+  [`Limpet, ${name}`]: () => start(env, { flags: limitFlags() }),
   ...(process.env.BEFORE && {
     [`Limpet before, ${name}`]: () => start(env, { build: copyBuild(process.env.BEFORE) }),
   }),
 });
 
+const peerRows = (env = {}) =>
+  Object.fromEntries(peerNames.map((name) => [name, () => startPeer(peerSettings()[name], { env })]));
+
 /** An app that does nothing but use its session. */
 export function benchStack() {
   const unchanged = limpetRows('unchanged app', { SESSIONS: 'memory' });
-  if (process.env.RATE)
-    return compare({ ...unchanged, [peerName]: startPeer }, Number(process.env.RATE), measureAtRate);
+  if (process.env.RATE) return compare({ ...unchanged, ...peerRows() }, Number(process.env.RATE), measureAtRate);
   return compare(
     {
       ...unchanged,
-      'Limpet, session()': () => startLimpet({ SESSIONS: 'limpet' }),
-      [peerName]: startPeer,
+      'Limpet, session()': () => startLimpet({ SESSIONS: 'limpet' }, { flags: limitFlags() }),
+      ...peerRows(),
       'node:cluster, connect-redis, Redis': startNodeCluster,
     },
     allLoads,
@@ -190,10 +201,7 @@ export function benchStack() {
 /** Only the writes of the unchanged app. With APP=cart, each also changes an object. */
 export function benchWrite() {
   const env = { APP: process.env.APP ?? '' };
-  return compare(
-    { ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), [peerName]: () => startPeer(env) },
-    writes,
-  );
+  return compare({ ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), ...peerRows(env) }, writes);
 }
 
 /** An app with an ordinary page: an SQLite query and a template. It needs Node 22.13 or later. */
@@ -201,7 +209,7 @@ export const benchPage = () =>
   compare(
     {
       ...limpetRows('unchanged app', { APP: 'page', SESSIONS: 'memory' }),
-      [peerName]: () => startPeer({ APP: 'page' }),
+      ...peerRows({ APP: 'page' }),
     },
     mixed,
   );
@@ -209,7 +217,7 @@ export const benchPage = () =>
 /**
  * Sessions with a cart that each click sums up. SIZES, SIDES and CASES pick among the sizes, the sides and the loads.
  * UNUSED=1 leaves the cart alone.
- * Each side has a comparison of its own with the peer. With more setups each would rest for so long that Limpet empties its caches.
+ * Each side has a comparison of its own with the peers. With more setups each would rest for so long that Limpet empties its caches.
  */
 export async function benchSizes() {
   for (const size of pick(linesByKb, 'SIZES', ['3', '21'])) {
@@ -225,7 +233,7 @@ export async function benchSizes() {
     const perTurn = Math.ceil((share * requests) / turnsPerRound);
     const load = { title: `${size} KB, full load, one write in ten`, perTurn };
     for (const side of pick(sides, 'SIDES')) {
-      const starts = { ...sides[side], [peerName]: () => startPeer(env) };
+      const starts = { ...sides[side], ...peerRows(env) };
       const asPeople = (perPage) => {
         const title = `${size} KB, rare pages of ${perPage}, ${peopleRate} requests a second, one write in ten`;
         const people = peopleOf(size);
@@ -258,7 +266,7 @@ export async function benchLayers() {
     'Limpet, --lane careful, no sessions': () => startLimpet({}, { flags: ['--lane', 'careful'] }),
     'Limpet, one append for each set': () => startLimpet(appending, { flags: ['--adopt-sessions', 'off'] }),
     ...limpetRows('adopted store', { SESSIONS: 'memory' }),
-    [peerName]: startPeer,
+    ...peerRows(),
   };
   await compare(starts, mixed).finally(() => rmSync(folder, { recursive: true, force: true }));
 }

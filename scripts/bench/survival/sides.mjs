@@ -13,6 +13,7 @@ import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { waitUntil } from '../../../test/support/wait-until.ts';
 import { startCluster } from '../cluster.mjs';
 import { install } from '../peers/packages.mjs';
+import { limitFlags, nginxLimit } from '../settings.mjs';
 import { askOnce, passesSmokeTest, smokeTestFile } from './smoke-test.mjs';
 
 const run = promisify(execFile);
@@ -57,11 +58,12 @@ async function deployInTurn(folder, file, targets, replace) {
 }
 
 function makeLimpet(port, folder) {
-  const test = process.env.UNTESTED ? [] : ['--test', formatCommand([process.execPath, smokeTestFile])];
+  const hasDefaults = Boolean(process.env.DEFAULTS);
+  const test = hasDefaults ? [] : ['--test', formatCommand([process.execPath, smokeTestFile])];
   let cluster = null;
   return {
     async start() {
-      const flags = ['--nodes', String(processes), '--port', String(port)];
+      const flags = ['--nodes', String(processes), '--port', String(port), ...(hasDefaults ? [] : limitFlags())];
       cluster = await startCluster({ NODE_ENV: 'production' }, flags, folder, app);
     },
     deploy: (file) =>
@@ -153,9 +155,10 @@ async function makePm2WithRedis(port, folder) {
 /** Round robin, with the default `proxy_next_upstream`. */
 function makeNginx(port, folder, appPorts) {
   const configure = (downPort) => {
-    const servers = appPorts.map((one) => `server 127.0.0.1:${one}${one === downPort ? ' down' : ''};`).join(' ');
-    // Node closes an idle connection after 5 s, so nginx must give it up before.
-    const upstreams = `upstream nodes { ${servers} keepalive 64; keepalive_timeout 4s; }`;
+    const servers = appPorts
+      .map((one) => `server 127.0.0.1:${one} ${nginxLimit()}${one === downPort ? ' down' : ''};`)
+      .join(' ');
+    const upstreams = `upstream nodes { ${servers} }`;
     writeFileSync(join(folder, 'nginx.conf'), nginxFile({ port, upstreams, target: 'nodes' }));
   };
   let master = null;

@@ -1,6 +1,6 @@
 // What users lose in overlapping requests, kills, deploys and a restart, under Limpet and three usual setups. The sides take turns, and each
 // round starts them afresh. ROUNDS, USERS, SIDES and EVENTS change what is measured. EVENTS takes `overlap` and the names in `events`.
-// With UNTESTED=1, Limpet deploys without the smoke test. It then keeps the broken checkout, which ends the run.
+// With DEFAULTS=1, Limpet has no limit, and deploys without the smoke test. It then keeps the broken checkout, which ends the run.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
