@@ -327,6 +327,17 @@ test('an open tab keeps its token over a restart, and does not send it to anothe
   expect(other.output()).not.toContain('wrong token');
 });
 
+test('replaces the chart of requests without an error when a ninth node leaves no room for its bands', async () => {
+  const page = await openPage({ viewport: laptop });
+  const chart = page.getByRole('img', { name: 'Requests in the last 3 min' }).locator('canvas');
+  const withBands = await chart.elementHandle();
+  await operate(cluster, 'scale', String(nodes + 1));
+  await page.waitForFunction((canvas) => canvas?.isConnected === false, withBands);
+  await chart.waitFor();
+  expect(troubles).toEqual([]);
+  await page.close();
+});
+
 test('says that the cluster has stopped and how old the figures are, and has had no error before', async () => {
   expect(troubles).toEqual([]);
   const page = await openPage({ viewport: phone });

@@ -163,6 +163,9 @@ export function Chart({ data, options, styleKey, label }: ChartProps) {
   }, [styleKey, width > 0]);
   useEffect(() => plot.current?.setSize({ width, height }), [width]);
   // Before the browser paints, so that the charts and the rest of the page change in one frame.
-  useLayoutEffect(() => plot.current?.setData(data), [data]);
+  useLayoutEffect(() => {
+    // Data with another number of series is for the chart that is about to replace this one.
+    if (plot.current?.series.length === data.length) plot.current.setData(data);
+  }, [data]);
   return <div ref={box} class="chart" role="img" aria-label={label} style={{ height: `${height}px` }} />;
 }
