@@ -144,7 +144,7 @@ describe('for HTTP/2 responses, the balancer', () => {
       vary: 'a, b',
       constructor: '1',
       date: 'Thu, 01 Jan 1970 00:00:00 GMT',
-      location: '/1, /2',
+      location: '/1',
       'content-length': '2',
     });
   });

@@ -19,6 +19,13 @@ test('converts an HTTP/2 head with Host first, the fields in order and the cooki
   });
 });
 
+test('trims the spaces and tabs around a value, as HTTP/1.1 does', () => {
+  const fields = ['authorization', 'Bearer abc ', 'x-one', '\t 1', 'cookie', 'a=1; ', 'x-two', ' '];
+  expect(read([...pseudo, ...fields])).toMatchObject({
+    rawHeaders: ['Host', 'a', 'authorization', 'Bearer abc', 'x-one', '1', 'cookie', 'a=1;', 'x-two', ''],
+  });
+});
+
 test('accepts Host in place of :authority, or equal to it', () => {
   const plain = [...pseudo.slice(0, 4), ...pseudo.slice(6)];
   for (const list of [
@@ -45,8 +52,6 @@ describe('an invalid HTTP/2 head', () => {
     ['LF in a value', [...pseudo, 'x-one', '1\n']],
     ['CR at the end of a value', [...pseudo, 'x-one', '1\r']],
     ['NUL in a value', [...pseudo, 'x-one', '\0']],
-    ['a space before a value', [...pseudo, 'x-one', ' 1']],
-    ['a tab after a value', [...pseudo, 'x-one', '1\t']],
     ['connection', [...pseudo, 'connection', 'close']],
     ['proxy-connection', [...pseudo, 'proxy-connection', 'close']],
     ['keep-alive', [...pseudo, 'keep-alive', '1']],

@@ -1,6 +1,7 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { ClientLimits } from '@limpet/config';
 import type { ReadProgress } from '../connection/send-queues.ts';
+import { withoutSpace } from '../http/fields.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
 import { renderPage } from '../http/page.ts';
 import { BodyRate, type BodySource } from '../http/request-body.ts';
@@ -50,7 +51,7 @@ export class Http2Request implements IncomingRequest {
   constructor({ stream, fields, flags, list }: StreamStart, peer: RemotePeer, progress: ReadProgress) {
     this.method = fields[':method'] ?? '';
     this.accept = fields.accept ?? '';
-    this.expect = fields.expect;
+    this.expect = fields.expect && withoutSpace(fields.expect);
     this.#target = fields[':path'] ?? '';
     this.#list = list;
     this.#peer = peer;
@@ -117,7 +118,7 @@ export class Http2Request implements IncomingRequest {
 
 /** Names and values must also be valid in HTTP/1.1, or one line could become two (RFC 9113 §8.2.1, §10.3). */
 const namePattern = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
-const valuePattern = /^(?![ \t])[\t\x20-\x7e\x80-\xff]*(?<![ \t])$/;
+const valuePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 const methodPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 /** Only characters that an HTTP/1.1 request line allows: the worker's parser would reject others, without echoing the request id. */
 const targetPattern = /^[\x21-\x7e]+$/;
@@ -139,13 +140,14 @@ export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: R
   let cookieAt = -1;
   for (let at = 0; at + 1 < list.length; at += 2) {
     const name = list[at] ?? '';
-    const value = list[at + 1] ?? '';
     if (name.startsWith(':')) {
       if (!pseudoNames.has(name) || pseudo.has(name) || rawHeaders.length > 0 || host !== null)
         return bad('the pseudo-header fields');
-      pseudo.set(name, value);
+      pseudo.set(name, list[at + 1] ?? '');
       continue;
     }
+    // RFC 9113 §8.2.1 forbids these spaces, but clients that could send them in HTTP/1.1 still do.
+    const value = withoutSpace(list[at + 1] ?? '');
     if (!namePattern.test(name) || !valuePattern.test(value)) return bad('a header field');
     if (connectionNames.has(name)) return bad('a connection-specific field in HTTP/2');
     if (name === 'te' && value.toLowerCase() !== 'trailers') return bad('the TE');
