@@ -34,7 +34,7 @@ const groups = {
   failures: ['deadline', 'replayable', 'keyLife', 'hangKill', 'maxMemory', 'orphanTimeout', 'errorPages'],
   sessions: ['idle', 'absolute', 'adoptSessions', 'cookie', 'hostCookie', 'sessionHeader', 'secretFile'],
   storage: [...restOf(sessionLogOptions), 'storeTrouble', 'connectRedis', 'allMachines', 'copies'],
-  https: ['tlsCert', 'tlsKey', 'redirectPort', 'http2', 'tlsCiphers'],
+  https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol'],
   load: ['balancers', 'rebalance', 'lane'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],

@@ -20,6 +20,8 @@ import {
   forwardedHostOf,
   forwardedLines,
   isLoop,
+  isMisdirected,
+  isRelayed,
   type RemotePeer,
 } from '../http/forwarded.ts';
 import {
@@ -217,7 +219,7 @@ export function readFields(
       cookie = line.valueIn(source).reuseText(last?.cookie);
     } else if (role === 'claim') claims.push(new ByteRange(source, line.at, line.end));
     else if (role === 'connection') isLast = line.valueEnd - line.valueAt === 'close'.length;
-    if (role === 'pass' || role === 'cookie' || (role === 'from-proxy' && options.trust(peer.address))) {
+    if (role === 'pass' || role === 'cookie' || (role === 'from-proxy' && isRelayed(lower, peer.address, options))) {
       names.push(lower);
       addToRuns(runs, line.at, line.end);
     }
@@ -228,6 +230,7 @@ export function readFields(
   const added = known ?? addLines(host.text, claims, peer, options);
   if (added === null) return null;
   names.push('via', 'x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-host');
+  if (options.serverNames !== undefined) names.push('x-real-ip');
   const lines = HeaderLines.ofScanned({ source, runs, added: added.text }, names);
   const framing: Framing = bodyBytes === 0 ? noBody : { kind: 'length', bytes: bodyBytes };
   return { added, lines, host, cookie, sessionHeader, claims, framing, isLast };
@@ -248,13 +251,13 @@ function addLines(
   const { trust, pseudonym } = options;
   const sent = HeaderLines.ofList(claims.flatMap(({ text }) => splitLines(text)));
   const via = sent.all('via');
-  if (!isHost(host) || isLoop(via, pseudonym)) return null;
+  if (!isHost(host) || isLoop(via, pseudonym) || isMisdirected(host, peer.address, options)) return null;
   const claimed = {
     for: sent.all('x-forwarded-for'),
     proto: sent.all('x-forwarded-proto'),
     host: sent.all('x-forwarded-host'),
   };
-  const forwarded = formatLines(forwardedLines(peer, host, claimed, trust(peer.address)));
+  const forwarded = formatLines(forwardedLines(peer, host, claimed, options));
   // Joined, so that it is one piece of memory for all the requests that use it.
   const text = ['Via: ', formatVia(via, '1.1', pseudonym), '\r\n', forwarded].join('');
   const forwardedHost = forwardedHostOf(host, claimed, trust(peer.address));

@@ -87,7 +87,12 @@ describe('what the worker gets', () => {
     ['no host', { host: ['a b'] }, '10.0.0.9 http a.example'],
   ];
   const spell = (claimed: (typeof rows)[number][1], isTrusted: boolean): string =>
-    forwardedLines({ address: '10.0.0.9', isSecure: false }, 'a.example', { ...nothing, ...claimed }, isTrusted)
+    forwardedLines(
+      { address: '10.0.0.9', isSecure: false },
+      'a.example',
+      { ...nothing, ...claimed },
+      { trust: () => isTrusted },
+    )
       .filter((_, at) => at % 2 === 1)
       .join(' ');
   for (const [what, claimed, lines] of rows) {

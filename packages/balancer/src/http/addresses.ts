@@ -41,6 +41,8 @@ export function createTrustedProxies(entries: readonly string[]): TrustedProxies
   };
 }
 
+export const isLoopback: (address: string) => boolean = createTrustedProxies(['loopback']);
+
 function parseNetwork(entry: string): readonly { readonly address: ipaddr.IPv6; readonly bits: number }[] {
   const [, text = '', prefix] = /^([^/]+)(?:\/([0-9]{1,3}))?$/.exec(entry) ?? [];
   const address = parseAddress(text);
@@ -131,6 +133,9 @@ export function isHost(host: string): boolean {
   const [, ipv6, port = '0'] = match;
   return (ipv6 === undefined || isIPv6(ipv6)) && Number(port) <= 65_535;
 }
+
+/** The name in a Host header, in lower case, and without its port or a final dot. */
+export const hostNameOf = (host: string): string => host.toLowerCase().replace(/\.?(?::\d*)?$/, '');
 
 /** Whether the target of a CONNECT is valid (RFC 9112 §3.2.3): a host and a port from 1 to 65535. */
 export function isAuthority(target: string): boolean {

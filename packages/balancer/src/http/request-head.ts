@@ -12,7 +12,6 @@ import {
   isHopByHop,
   isInternal,
   isProtected,
-  isRelayedFromProxy,
   isTrustedByServers,
   isUnderscoreAlias,
   noValues,
@@ -25,6 +24,8 @@ import {
   forwardedHostOf,
   forwardedLines,
   isLoop,
+  isMisdirected,
+  isRelayed,
   type ProxyTrust,
 } from './forwarded.ts';
 import { HeaderLines } from './header-lines.ts';
@@ -73,6 +74,8 @@ export interface RequestHead {
   readonly keyFault?: string;
   /** It has a line that only a trusted proxy may send to an external upstream, and comes from none. */
   readonly hasUntrustedLines?: true;
+  /** Its host is not among --server-names. */
+  readonly isMisdirected?: true;
   /** The protocols of an Upgrade that Connection confirms, lower case; none without one. */
   readonly upgrade: readonly string[];
   /** The client wants the connection to end with the response. Node's parser does not see it in "close\t". */
@@ -175,6 +178,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
     forwardedHost: forwardedHostOf(host, seen.claimed, seen.claimed.host.length > 0 && options.trust(raw.address)),
     lines,
     ...(lines.names.some(isTrustedByServers) && !options.trust(raw.address) && { hasUntrustedLines: true }),
+    ...(isMisdirected(host, raw.address, options) && { isMisdirected: true }),
     framing,
     client: describeClient(raw, seen.claimed, options),
     cookie,
@@ -303,7 +307,6 @@ function buildLines(
   forwards: number | null,
   options: HeadOptions,
 ): readonly string[] {
-  const isTrusted = options.trust(raw.address);
   const lines: string[] = [];
   let hasCookie = false;
   for (let at = 0; at + 1 < raw.rawHeaders.length; at += 2) {
@@ -311,7 +314,7 @@ function buildLines(
     const name = spelled.toLowerCase();
     if (name === 'host' || name === 'content-length' || name === 'via') continue;
     if (isHopByHop(name) || named.has(name) || isInternal(name) || isUnderscoreAlias(name)) continue;
-    if (isForwarded(name) && !(isTrusted && isRelayedFromProxy(name))) continue;
+    if (isForwarded(name) && !isRelayed(name, raw.address, options)) continue;
     if (name === 'cookie') {
       if (!hasCookie) lines.push(spelled, seen.cookies.join('; '));
       hasCookie = true;
@@ -322,7 +325,7 @@ function buildLines(
     }
   }
   lines.push('Via', formatVia(seen.via, raw.httpVersion, options.pseudonym));
-  lines.push(...forwardedLines(raw, host, seen.claimed, isTrusted));
+  lines.push(...forwardedLines(raw, host, seen.claimed, options));
   return lines;
 }
 

@@ -6,10 +6,9 @@ import {
   type ServerOptions,
   type ServerResponse,
 } from 'node:http';
-import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import type { ErrorCode } from '@limpet/core';
 import { closeIfStillIdle, isEndedByClient, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
@@ -259,5 +258,5 @@ function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, sock
   }
   socket.unshift(Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), early]));
   // Emits the socket as a new connection, skipping the TLS handshake.
-  server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket);
+  server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', socket);
 }

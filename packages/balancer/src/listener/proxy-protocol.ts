@@ -129,7 +129,7 @@ export function acceptProxyProtocol(
     const { settings } = cluster;
     const address = plainAddress(socket.remoteAddress);
     // A socket that has been read from is being emitted again after an ignored upgrade.
-    const needsHeader = settings?.proxyProtocol === true && settings.trust(address) && socket.bytesRead === 0;
+    const needsHeader = settings?.sendsProxyHeader(address) === true && socket.bytesRead === 0;
     if (!needsHeader) return admit(socket);
     const leave = waiting.tryAcquire();
     if (leave === null) {

@@ -1,4 +1,5 @@
 import type { PoolPlan } from '@limpet/config';
+import { hostNameOf } from '../http/addresses.ts';
 
 /**
  * The pool that serves this host and path, or null. The most specific host wins (exact name, then `*.`, then any host), then the longest
@@ -14,7 +15,7 @@ export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
   if (first === undefined) return null;
   if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
   const { host, path } = request;
-  const name = nameOf(host);
+  const name = hostNameOf(host);
   let best: Pool | null = null;
   let bestFit: MatchScore = { host: 0, path: -1 };
   for (const pool of pools) {
@@ -36,8 +37,6 @@ interface MatchScore {
 
 /** Longer than any host name, so an exact match beats every wildcard. */
 const exact = 1_000;
-
-const nameOf = (host: string): string => host.toLowerCase().replace(/:\d*$/, '').replace(/\.$/, '');
 
 function fitHost(hosts: readonly string[], name: string): number {
   let fit = hosts.length === 0 ? 0 : -1;

@@ -23,7 +23,8 @@ function findSessionConflicts({ idle, absolute, sessionSync, keepSessions }: Set
   return problems;
 }
 
-function findTlsConflicts({ tlsCert, tlsKey, tlsCiphers, http2, redirectPort, port }: Settings): readonly string[] {
+function findTlsConflicts(settings: Settings): readonly string[] {
+  const { tlsCert, tlsKey, tlsCiphers, http2, redirectPort, port, acmeWebroot } = settings;
   const problems: string[] = [];
   const [certs, keys] = [tlsCert.length, tlsKey.length];
   if (certs !== keys)
@@ -35,6 +36,8 @@ function findTlsConflicts({ tlsCert, tlsKey, tlsCiphers, http2, redirectPort, po
   if (redirectPort !== null && certs === 0) problems.push('redirectPort needs TLS: give tlsCert and tlsKey, too');
   else if (redirectPort === port && port > 0)
     problems.push(`redirectPort and port are both ${port}: each needs its own`);
+  if (acmeWebroot !== null && redirectPort === null)
+    problems.push('acmeWebroot is served on the redirect port: give redirectPort 80, too');
   return problems;
 }
 

@@ -37,6 +37,13 @@ test('has a valid default for every option', () => {
   for (const name of optionNames) expect(settings[name], name).not.toBe(undefined);
 });
 
+test('reads server names as browsers send them, and refuses a URL, a port and a wildcard', () => {
+  const { settings } = resolve({ '--server-names': ['Shop.example., www.shop.example', 'bücher.example'] });
+  expect(settings.serverNames).toEqual(['shop.example', 'www.shop.example', 'xn--bcher-kva.example']);
+  for (const name of ['https://shop.example', 'shop.example/', 'shop.example:443', '*.shop.example'])
+    expect(resolve({ '--server-names': name }).problems, name).toEqual([expect.stringContaining('host names such as')]);
+});
+
 test('reads sizes with or without a unit, and refuses invalid ones and those out of range', () => {
   const read = (text: string) => resolve({ '--body-bytes': text }).settings.bodyBytes;
   expect(['0', '512', '16k', '10M', '1 g'].map(read)).toEqual([0, 512, 16_384, 10_485_760, 1_073_741_824]);
@@ -107,6 +114,9 @@ test('refuses options that need TLS without it, and a second prefix for the cook
   expect(problems({ '--http2': '' })).toEqual(['http2 needs TLS: give tlsCert and tlsKey, too']);
   expect(problems({ '--host-cookie': '' })).toEqual([
     'hostCookie needs TLS: give tlsCert and tlsKey, or trustProxy with the proxy that terminates TLS',
+  ]);
+  expect(problems({ '--acme-webroot': 'webroot' })).toEqual([
+    'acmeWebroot is served on the redirect port: give redirectPort 80, too',
   ]);
   expect(problems({ '--redirect-port': '80' })).toEqual(['redirectPort needs TLS: give tlsCert and tlsKey, too']);
   expect(problems({ '--redirect-port': '8080', ...tls })).toEqual([

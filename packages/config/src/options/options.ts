@@ -6,6 +6,7 @@ import {
   duration,
   durationOrNever,
   headerName,
+  hostNames,
   networks,
   onOff,
   path,
@@ -221,6 +222,20 @@ const table = {
     means:
       'Port on which Limpet redirects plain HTTP to the same address with https, by status 308; needs --tls-cert. 0 takes a free port.',
     effect: 'Browsers use port 80 for an address typed without https. Ports below 1024 need privileges.',
+  },
+  acmeWebroot: {
+    reader: path('<folder>'),
+    byDefault: null,
+    takes: 'now',
+    means: 'Folder from which --redirect-port serves /.well-known/acme-challenge/, as certbot --webroot writes it.',
+    effect: 'A certificate can then be renewed while Limpet has port 80.',
+  },
+  serverNames: {
+    reader: hostNames,
+    byDefault: '',
+    takes: 'now',
+    means: 'Host names of a site without a proxy in front. Other names get 404, and the app gets X-Real-IP.',
+    effect: 'Programs on this machine may use any name and plain HTTP, and are trusted as with --trust-proxy loopback.',
   },
   lane: {
     reader: choice('auto', 'fast', 'careful'),

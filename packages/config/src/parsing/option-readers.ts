@@ -1,5 +1,6 @@
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { resolve } from 'node:path';
+import { domainToASCII } from 'node:url';
 import {
   modulePattern,
   namedNetworks,
@@ -246,6 +247,16 @@ export function list<T>(
 
 export const paths: OptionReader<readonly string[]> = list('<file>', 'one or more paths', (one, folder) =>
   one.includes('\0') ? undefined : resolve(folder, one),
+);
+
+/** In lower case and without a final dot, as a balancer compares them. */
+export const hostNames: OptionReader<readonly string[]> = list(
+  '<name>',
+  'host names such as shop.example, without a port or a wildcard, with commas between them',
+  (one) => {
+    const name = /[/?#\\]/.test(one) ? '' : domainToASCII(one.replace(/\.$/, ''));
+    return /^[a-z0-9_-]+(?:\.[a-z0-9_-]+)*$/.test(name) ? name : undefined;
+  },
 );
 
 export const networks: OptionReader<readonly string[]> = list(

@@ -63,7 +63,8 @@ export function stampOf(files: readonly CertificateFiles[]): string {
 
 function loadPair(files: CertificateFiles): LoadedCertificate {
   const cert = readTlsFile(files.cert);
-  const key = readTlsFile(files.key);
+  // A rename between two reads of one file would give half of each pair.
+  const key = files.key === files.cert ? cert : readTlsFile(files.key);
   const leaf = attempt(files.cert, 'it is not a certificate in PEM format', () => {
     // Node would read the binary form (DER), too, and OpenSSL then blames the key.
     if (!cert.includes('-----BEGIN ')) throw new Error('no PEM');

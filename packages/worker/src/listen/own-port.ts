@@ -7,7 +7,8 @@ export interface PublicAddress {
   /** In a tested version, the port of the test's balancer. On `port`, the old version serves. */
   readonly testPort?: number | undefined;
   readonly publicHost: string;
-  readonly hasTls: boolean;
+  /** The public port takes plain HTTP from this machine. */
+  readonly takesPlainHttp: boolean;
   /** Logs a line about one of the app's ports. */
   readonly report: (text: string) => void;
 }
@@ -24,7 +25,7 @@ const thisMachine = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1?)$/;
  * `askedPort`: the port of the app's server, or null while it has none.
  */
 export function connectOwnPort(
-  { port, testPort, publicHost, hasTls, report }: PublicAddress,
+  { port, testPort, publicHost, takesPlainHttp, report }: PublicAddress,
   askedPort: () => number | null,
   earlySocket: EarlySocket | null,
 ): void {
@@ -56,7 +57,7 @@ export function connectOwnPort(
     const isOwn =
       asked !== null &&
       !options?.path &&
-      (Number(options?.port) === port || (Number(options?.port) === asked && !hasTls)) &&
+      (Number(options?.port) === port || (Number(options?.port) === asked && takesPlainHttp)) &&
       (options.host === host || thisMachine.test(options.host || 'localhost'));
     if (!isOwn) return Reflect.apply(connect, this, args);
     const onConnect = rest.find((one) => typeof one === 'function');
