@@ -10,7 +10,8 @@ const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }), fc.constantFro
 const key = fc.oneof(
   text.map((rest) => `k${rest}`),
   fc.nat().map(String),
-  fc.constantFrom('', '__proto__'),
+  fc.constantFrom('', '__proto__', '01', '1a', '1e3', '1.5'),
+  fc.constantFrom(2 ** 31 - 1, 2 ** 31, 2 ** 32 - 2, 2 ** 32 - 1, 2 ** 32, 4_006_381_333_931).map(String),
 );
 /** V8 writes a whole number as a double if objects of the same shape have had a fraction in its place. */
 const valueWith = (number: fc.Arbitrary<number>) =>
@@ -87,8 +88,6 @@ test.each([
   ['a Set', new Set([1])],
   ['an instance of a class', new (class Cart {})()],
   ['an object that only has the prototype of a date', Object.create(Date.prototype)],
-  ['a key that looks like an index', { '01': 1 }],
-  ['an index above 31 bits', { [2 ** 31]: 1 }],
 ])('leaves %s to V8', (_, value) => {
   expect(plain.serialize({ value })).toBeNull();
 });

@@ -3,6 +3,9 @@ import { portableVersion } from './v8-format.ts';
 /** By default a larger value is left to V8, which copies long strings faster. */
 const bytesMaxDefault = 8 * 1024;
 const depthMax = 64;
+/** The largest index of an array. */
+const indexMax = 2 ** 32 - 2;
+const indexDigitsMax = String(indexMax).length;
 
 /** As in V8's `value-serializer.cc`. */
 const tag = {
@@ -129,13 +132,14 @@ export class PlainSerializer {
     return this.#tagged(tag.endObject, keys.length);
   }
 
-  /** V8 writes an index as a number. Other keys that begin with a digit are left to it. */
+  /** V8 writes an index as a number. A larger number, such as a barcode, is a string like any other key. */
   #key(key: string): boolean {
     const first = key.charCodeAt(0);
-    if (!(first >= 0x30 && first <= 0x39)) return this.#text(key);
-    const index = Number(key) | 0;
+    if (!(first >= 0x30 && first <= 0x39) || key.length > indexDigitsMax) return this.#text(key);
+    const index = Number(key) >>> 0;
+    if (index > indexMax || String(index) !== key) return this.#text(key);
     this.#number(index);
-    return String(index) === key;
+    return true;
   }
 
   #map(map: Map<unknown, unknown>, ids: Map<object, number>, depth: number): boolean {

@@ -369,8 +369,8 @@ const shortBytesMax = 64;
 
 /**
  * The bytes that the decoded value encodes to. V8 reads every array as one that may have holes, and a whole number that
- * was held as a double (0.5 + 0.5) as an integer, and writes those differently: without this the first reader of such a
- * value would find it changed and write it.
+ * was held as a double (0.5 + 0.5) as an integer, and writes those differently: without this each reader of such a
+ * value would have to decode it again to see that it is unchanged.
  */
 export const canonicalize = (bytes: Encoded): Encoded => (hasUnstableTag(bytes) ? toBytes(decode(bytes)) : bytes);
 
@@ -424,6 +424,7 @@ export function decode(bytes: Encoded): unknown {
   return intoOwnRealm(reader.readValue());
 }
 
+/** Equal bytes prove an equal value, but other bytes prove nothing: `isSameValue` judges those. */
 export function isSameEncoding(a: Encoded, b: Encoded): boolean {
   if (a === b) return true;
   if (a.length !== b.length) return false;

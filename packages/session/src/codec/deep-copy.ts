@@ -60,7 +60,7 @@ const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): Uint8Arra
   new Uint8Array(buffer, byteOffset, byteLength);
 
 /** A container's keys and values, alternating. Empty for other objects. */
-function partsOf(value: object): readonly unknown[] {
+export function partsOf(value: object): readonly unknown[] {
   if (types.isMap(value)) return [...value].flat(1);
   if (types.isSet(value)) return [...value];
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value) || types.isBoxedPrimitive(value)) return [];

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decode, encode } from './codec.ts';
 import { estimateHeapBytes } from './heap-size.ts';
-import { copyTree, TreeSnapshot } from './tree.ts';
+import { copyTree } from './tree.ts';
 
 setFlagsFromString('--expose-gc');
 setFlagsFromString('--retain-maps-for-n-gc=0');
@@ -71,9 +71,9 @@ function liveBytes(): number {
 
 const filledBytes = 2e6;
 
-/** What originals of this shape take in the heap, as a share of their estimate. Null if they are no trees. */
+/** What originals of this shape take in the heap, as a share of their estimate. Null if they get no originals. */
 function measureShare(read: () => object): number | null {
-  if (TreeSnapshot.ofDecoded(read()) === null) return null;
+  if (estimateHeapBytes(read()) === Number.POSITIVE_INFINITY) return null;
   const originals: object[] = [];
   let estimate = 0;
   while (estimate < filledBytes) {

@@ -1,5 +1,5 @@
 import type { CommitInput, Encoded } from '@limpet/core';
-import { isSameEncoding } from '../codec/codec.ts';
+import { isSameValue } from '../codec/same-value.ts';
 import { schemaAttribute } from '../request/hidden-attributes.ts';
 import { generationAttribute, isAppData } from '../store/stored-session.ts';
 import type { SessionHandle } from './engine.ts';
@@ -23,7 +23,7 @@ export function meetsPremises({ attributes, live }: SessionHandle, premises: rea
   const shared = live as { isInUse?(name: string): boolean } | null;
   return premises.every(([name, value]) => {
     const present = attributes.get(name);
-    const isSame = present === undefined || value === null ? !present && !value : isSameEncoding(present, value);
+    const isSame = present === undefined || value === null ? !present && !value : isSameValue(present, value);
     return isSame && (shared === null || shared.isInUse?.(name) === false);
   });
 }

@@ -178,6 +178,8 @@ interface SessionKeeper {
   /** Goes on from copies of the committed bytes, without the running requests. */
   kill(): void;
   committed(): unknown;
+  /** Each write replaces this object. */
+  bytesOf(name: string): Encoded | undefined;
 }
 
 const copyBytes = (attributes: ReadonlyMap<string, Encoded>): Map<string, Encoded> =>
@@ -228,6 +230,12 @@ export function ownSite(build: Build, values: Fields): SessionKeeper {
       void harness.engine.commit(harness.engine.create(id, request), request, whole);
     },
     committed: () => harness.committed(id),
+    bytesOf(name) {
+      const request = harness.begin(id);
+      const bytes = request.owner.handle()?.attributes.get(name);
+      request.finish();
+      return bytes;
+    },
   };
 }
 
@@ -260,6 +268,7 @@ export const storeSite =
         shared &&= new Map();
       },
       committed: () => build.showSession(read(), null, build[format]),
+      bytesOf: (name) => attributes.get(name),
     };
   };
 

@@ -1,63 +1,11 @@
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import * as core from '@limpet/core';
-import { build as bundle } from 'esbuild';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import * as compliance from '../engine/engine-compliance.test-suite.ts';
-import { type Build, ownSite, type Program, programs, runProgram, storeSite } from './copies-programs.test-suite.ts';
-
-type Replacement = readonly [file: string, text: string, by: string];
-
-const contents = `
-  export { Harness } from './request-harness.test-suite.ts';
-  export { advanceBase } from '../store/base.ts';
-  export { readCells, showSession, storeCells } from '../store/stored-session.ts';
-  export { jsonValues, typedValues } from '../store/values.ts';`;
-
-/** Loads the package's source, with one text replaced. */
-async function load([file, text, by]: Replacement = ['', '', '']): Promise<Build> {
-  const replace = (path: string): string => {
-    const source = readFileSync(path, 'utf8');
-    if (basename(path) !== file) return source;
-    expect(source).toContain(text);
-    return source.replace(text, () => by);
-  };
-  const { outputFiles } = await bundle({
-    stdin: { contents, resolveDir: import.meta.dirname },
-    bundle: true,
-    format: 'cjs',
-    platform: 'node',
-    external: ['@limpet/core', '*/engine-compliance.test-suite.ts'],
-    write: false,
-    logLevel: 'silent',
-    plugins: [
-      {
-        name: 'replace',
-        setup: (plugin) =>
-          plugin.onLoad({ filter: /\.ts$/ }, ({ path }) => ({ contents: replace(path), loader: 'ts' })),
-      },
-    ],
-  });
-  const require = (name: string): unknown =>
-    name === '@limpet/core' ? core : name.startsWith('node:') ? createRequire(import.meta.url)(name) : compliance;
-  const module = { exports: {} };
-  new Function('module', 'require', outputFiles[0]?.text ?? '')(module, require);
-  return module.exports as Build;
-}
+import { load, type Replacement, type SiteName, sites } from './builds.test-suite.ts';
+import { type Build, type Program, programs, runProgram } from './copies-programs.test-suite.ts';
 
 /** If no value is a tree, each request decodes its values, and encodes them to find its changes. */
 const withoutTrees: Replacement = ['tree.ts', 'depth > depthMax', 'true'];
-
-const sites = {
-  'session()': ownSite,
-  'a store that keeps JSON': storeSite('jsonValues', false),
-  'a store that keeps types': storeSite('typedValues', false),
-  'a store that shares its objects': storeSite('typedValues', true),
-};
-type SiteName = keyof typeof sites;
 
 const numRuns = Number(process.env['LIMPET_FUZZ_CASES'] ?? 400);
 /** A mutant's run ends at the first difference. */
@@ -95,7 +43,12 @@ const mutants: readonly (readonly [fault: string, replacement: Replacement, site
   ["overlooks an array's elements", compared('!Object.is(object[index], parts[at++])', '++at < 0')],
   ["overlooks an object's class", compared('prototype !== Object.prototype || (slowCheck', '(slowCheck')],
   ['overlooks symbols', compared('hasSymbols(object)')],
-  ["overlooks an object's keys", compared('key !== parts[at++]', '++at < 0')],
+  ["overlooks an object's keys", compared('if (key !== parts[at++] || !Object.is((', 'if (++at < 0 || !Object.is((')],
+  [
+    'overlooks the keys of an object with ids',
+    compared('key !== parts[at++] || !Object.is(object[key]', '++at < 0 || !Object.is(object[key]'),
+  ],
+  ['overlooks the values of an object with ids', compared('!Object.is(object[key], parts[at++])', '++at < 0')],
   ["overlooks an object's values", compared('!Object.is((object as Fields)[key], parts[at++])', '++at < 0')],
   [
     'takes -0 for 0',
@@ -104,7 +57,8 @@ const mutants: readonly (readonly [fault: string, replacement: Replacement, site
       '!Object.is(object[key], parts[at++]) && object[key] !== parts[at - 1]',
     ),
   ],
-  ['overlooks a deleted last key', compared('if (at !== end) return false;', 'at = end;')],
+  ['overlooks a deleted last key', compared('return at === end;\n  }', 'return true; }')],
+  ['overlooks a deleted last key of an object with ids', compared('return at === end;', 'return true;')],
   ['compares only the root', compared('!this.#add(part, seen, depth + 1)')],
   ['takes a value with a shared object for a tree', compared('seen.size === seen.add(object).size', 'depth > 8')],
   ['takes a Map for a plain object', compared('prototype === Object.prototype', 'true')],

@@ -19,6 +19,7 @@ import {
   watchSize,
 } from '../codec/codec.ts';
 import { readAttribute, replaceOriginal } from '../codec/originals.ts';
+import { isSameValue } from '../codec/same-value.ts';
 import { isObject, isTree, TreeSnapshot } from '../codec/tree.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 import {
@@ -458,7 +459,7 @@ export class SharedAttributes {
    * Whether to keep the slot after the committed value was replaced from outside, as by a repository reload. Uncommitted changes are kept.
    */
   #isOurs(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
-    if (committed !== undefined && slot.base !== undefined && isSameEncoding(slot.base, committed)) {
+    if (committed !== undefined && slot.base !== undefined && isSameValue(slot.base, committed)) {
       slot.base = committed;
       return true;
     }
@@ -482,14 +483,14 @@ export class SharedAttributes {
   }
 
   /**
-   * Returns the canonical bytes if they differ from `base`, else null. A value that cannot be serialized throws and is reset to the
+   * Returns the canonical bytes if the value differs from `base`, else null. A value that cannot be serialized throws and is reset to the
    * committed one, so that it throws only once.
    */
   #changed(name: string, slot: AttributeSlot): Encoded | null {
     try {
       const found = encodeIfChanged(name, slot);
       slot.candidate = found?.own ?? slot.own;
-      if (found !== null && (slot.base === undefined || !isSameEncoding(found.bytes, slot.base))) return found.bytes;
+      if (found !== null && (slot.base === undefined || !isSameValue(found.bytes, slot.base))) return found.bytes;
       slot.own = slot.candidate;
       slot.isDirty = false;
       return null;

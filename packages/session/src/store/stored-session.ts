@@ -1,7 +1,8 @@
 import { types } from 'node:util';
 import { type Encoded, idleTimeoutAttribute } from '@limpet/core';
-import { decode, isSameEncoding } from '../codec/codec.ts';
+import { decode } from '../codec/codec.ts';
 import { intoOwnRealm } from '../codec/realm.ts';
+import { isSameValue } from '../codec/same-value.ts';
 import type { Engine } from '../engine/engine.ts';
 import { isReservedName } from '../request/facade.ts';
 import { schemaAttribute } from '../request/hidden-attributes.ts';
@@ -57,7 +58,7 @@ export function readCells({ attributes }: Timed, format: ValueFormat, shared?: M
   for (const [attribute, bytes] of attributes) {
     if (hidden.has(attribute)) continue;
     const known = shared?.get(attribute);
-    const cell = known !== undefined && isSameEncoding(known.bytes, bytes) ? known : format.cellOf(bytes);
+    const cell = known !== undefined && isSameValue(known.bytes, bytes) ? known : format.cellOf(bytes);
     cells.set(attribute, cell);
     shared?.set(attribute, cell);
   }

@@ -1,15 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Encoded } from '@limpet/core';
-import {
-  cookieName,
-  encode,
-  isSameEncoding,
-  type StoreRules,
-  storeAttributes,
-  textOf,
-  warnOnce,
-} from '@limpet/session';
+import { cookieName, encode, isSameValue, type StoreRules, storeAttributes, textOf, warnOnce } from '@limpet/session';
 
 /*
  * A memory store is an object, and no object outlives its process. So each session is labelled with what the next process can tell its store by:
@@ -68,9 +60,7 @@ export const hasName = (attributes: Attributes, names: readonly string[]): boole
 
 const hasLabel = (attributes: Attributes, label: string, value: Encoded | null): boolean => {
   const stored = attributes.get(label);
-  return stored === undefined || value === null
-    ? stored === undefined && value === null
-    : isSameEncoding(stored, value);
+  return stored === undefined || value === null ? stored === undefined && value === null : isSameValue(stored, value);
 };
 
 /** How many names a store collects, and how many stores are compared. An app may make a middleware for each request. */
