@@ -49,6 +49,11 @@ export class TestHost {
     return join(this.#folder, 'root', path);
   }
 
+  /** For `nsenter --net`, until the next reboot. */
+  get networkNamespace(): string {
+    return `/proc/${readFileSync(join(this.#folder, 'pid'), 'utf8').trim()}/ns/net`;
+  }
+
   write(path: string, text: string): void {
     mkdirSync(dirname(this.pathOf(path)), { recursive: true });
     writeFileSync(this.pathOf(path), text);

@@ -4,12 +4,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { repositoryRoot } from '../house/tree.ts';
 import { commandBlocks, splitCommands } from '../support/docs/page-commands.ts';
 import { ranElsewhere } from '../support/docs/page-commands-elsewhere.ts';
+import { acceptTerms, startAuthority } from './authority.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';
 
 /* The commands of production.md, pushes.md and upgrades.md as they stand there. The tests of a host go on from each other. */
 
-/** Caddy makes the certificate for such a name itself. */
+/** Pebble takes such a name, and Caddy makes its certificate itself. */
 const site = 'https://shop.localhost/';
 /** It returns when the requests that have waited are served. On a busy machine, restarts without it would pile them up. */
 const catchUp = `curl -fsS ${site}`;
@@ -26,7 +27,9 @@ function blocksOf(heading: string): readonly string[] {
 }
 
 const [startService = ''] = blocksOf('1. Start the service');
-const [startCaddy = ''] = blocksOf('2. Put Caddy in front');
+const [tryRenewal = ''] = blocksOf('2. Try the renewal');
+const [startCaddy = ''] = blocksOf('A proxy in front');
+const [leaveCaddy = '', backToCaddy = ''] = blocksOf('Change over');
 const [startNginx = ''] = blocksOf('nginx instead of Caddy');
 const [check = ''] = blocksOf('3. Check');
 const [installPrometheus = '', startPrometheus = ''] = blocksOf('4. Monitor');
@@ -42,12 +45,12 @@ const trustCertificate = (host: TestHost, file: string): Promise<string> =>
 
 const visit = (host: TestHost): Promise<string> => host.run(`curl -fsS -m 60 -b ~/cookies -c ~/cookies ${site}`);
 
-test('the tests take every command that is listed for them, and six lead to TLS', () => {
+test('the tests take every command that is listed for them, and four lead to HTTPS', () => {
   const listed = Object.keys(ranElsewhere).filter((command) =>
     ranElsewhere[command]?.startsWith('test/service/manual'),
   );
   expect(listed.filter((command) => !taken.has(command))).toEqual([]);
-  expect(`${startService}\n${startCaddy}`.split('\n').flatMap(splitCommands)).toHaveLength(6);
+  expect(startService.split(/\n|&&/).flatMap(splitCommands)).toHaveLength(4);
 });
 
 describe('a new machine', () => {
@@ -74,11 +77,14 @@ describe('a new machine', () => {
   const push = (flags = ''): Promise<string> => inWork(`git push ${flags} production main 2>&1`);
 
   test('serves with TLS, and keeps a session over a kill and a restart', async () => {
-    expect(await host.run(startService)).toContain('shop serves on 127.0.0.1:8080');
+    const [installCertbot = '', ...others] = startService.split('\n');
+    await host.run(installCertbot);
+    await startAuthority(host);
+    const installed = await host.run([acceptTerms, ...others].join('\n'));
+    expect(installed).toContain(`shop serves on ${site}`);
+    expect(installed).not.toContain('warning');
     expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
-    await host.run(startCaddy);
-    await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
-    await host.until(`curl -fsS ${site}healthz`);
+    expect(await host.run(`${tryRenewal} 2>&1`)).toContain('all simulated renewals succeeded');
     await expectOwnFiles('installed');
     const output = await host.run(check);
     expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
@@ -193,6 +199,39 @@ describe('a new machine', () => {
     await host.reboot();
     expect(await visit(host)).toBe('push10 11');
     await expectOwnFiles('rebooted');
+  });
+});
+
+describe('a service of 0.9.0, behind Caddy', () => {
+  const host = new TestHost();
+  beforeAll(() => host.boot().then(() => host.writeShop('/srv/shop')), setupMs);
+  afterAll(() => host.remove(), setupMs);
+
+  test('keeps its units and its sessions over an upgrade, and fails no request during ten restarts', async () => {
+    const install = startService.split('\n').at(-1)?.replace('--domain shop.localhost', '--trust-proxy loopback');
+    await host.run(`npm install ../0.9.0.tgz express express-session\n${install}\n${startCaddy}`);
+    await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
+    await host.until(`curl -fsS ${site}healthz`);
+    expect(await visit(host)).toBe('visit 1');
+    const units = await host.run('systemctl cat shop.service shop.socket');
+    await host.run(`npm install ./${tarballName}`);
+    await host.underLoad(site, async () => {
+      for (let count = 0; count < 10; count++) await host.run(`${restart}\n${catchUp}`);
+      expect(await host.run('npx limpet service install')).toContain('shop serves on 127.0.0.1:8080');
+    });
+    expect([await host.run('systemctl cat shop.service shop.socket'), await visit(host)]).toEqual([units, 'visit 2']);
+  });
+
+  test('changes over to --domain and back, and keeps its sessions', async () => {
+    await host.run('apt-get install -y certbot');
+    await startAuthority(host);
+    const early = await host.attempt(`${acceptTerms}\n${leaveCaddy.split('\n')[1]}`);
+    expect([early.stderr, await visit(host)]).toEqual([expect.stringContaining('stop it for good'), 'visit 3']);
+    expect(await host.run(leaveCaddy)).toContain(`shop serves on ${site}`);
+    expect(await visit(host)).toBe('visit 4');
+    await host.run(backToCaddy);
+    await host.until(`curl -fsS ${site}healthz`);
+    expect(await visit(host)).toBe('visit 5');
   });
 });
 

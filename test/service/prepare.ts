@@ -11,8 +11,8 @@ import { readmeApp } from '../support/docs/readme-app.ts';
 
 export const hostScript = join(repositoryRoot, 'scripts/checks/test-host.sh');
 export const tarballName = `limpet-${JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version}.tgz`;
-/** What shop.mjs needs besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
-export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0' } });
+/** What shop.mjs and chat.mjs need besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
+export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
 /** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
 export const setupMs = 20 * 60_000;
 
@@ -28,6 +28,7 @@ const earlierReleases = {
   '0.6.0': '74a0382d',
   '0.7.0': '3ba5b254',
   '0.8.0': '0ed69b3b',
+  '0.9.0': 'eecf9c2f',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */

@@ -2,9 +2,14 @@ const parts = 'scripts/checks/parts.ts';
 
 /** The steps of docs/production.md, docs/pushes.md and docs/upgrades.md that change a server. */
 const serverSteps = [
-  'npx limpet service install app.mjs --writable uploads --writable shop.db --preset production --nodes auto --trust-proxy loopback --admin-port 9190 --health-path /healthz',
-  'apt-get update',
-  'apt-get install -y caddy',
+  'npx limpet service install app.mjs --domain shop.example --writable uploads --writable shop.db --preset production --nodes auto --admin-port 9190 --health-path /healthz',
+  'apt-get update && apt-get install -y certbot',
+  'certbot renew --dry-run',
+  'systemctl disable --now caddy',
+  'limpet service install --domain shop.example',
+  'limpet service install --drop-domain shop.example --trust-proxy loopback',
+  'systemctl enable --now caddy',
+  'apt-get update && apt-get install -y caddy',
   'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/Caddyfile >/etc/caddy/Caddyfile',
   'systemctl reload caddy',
   'apt-get update && apt-get install -y nginx certbot',
@@ -34,6 +39,7 @@ const serverSteps = [
 /** The backup and the restore of docs/production.md. */
 const backupSteps = [
   'apt-get install -y cron sqlite3',
+  'apt-get install -y git certbot',
   'install /srv/shop/node_modules/limpet/docs/deploy/backup-shop /usr/local/sbin/',
   'backup-shop',
   "echo '17 3 * * * root /usr/local/sbin/backup-shop' >/etc/cron.d/backup-shop",

@@ -74,6 +74,8 @@ export class Changes {
   readonly lines: string[] = [];
   /** The warnings about files that the app cannot read or write. They may explain why the install has failed. */
   readonly accessWarnings: string[] = [];
+  /** What an undo does not take back, as sentences for the operator. */
+  readonly remains: string[] = [];
   readonly #undoSteps: ((isUndoneSoFar: boolean) => unknown)[] = [];
   readonly #lastSteps: (() => unknown)[] = [];
 
@@ -84,6 +86,10 @@ export class Changes {
   warnOfAccess(problem: string): void {
     this.say(`warning: ${problem}`);
     this.accessWarnings.push(`warning: ${problem}`);
+  }
+
+  leaveOnUndo(sentence: string): void {
+    this.remains.push(sentence);
   }
 
   /** `isUndoneSoFar`: all later changes have been taken back. */

@@ -7,6 +7,10 @@ import { giveTo, may } from './access.ts';
 import { allowPushes, isLogin, lacksHome, prepareAccount } from './account.ts';
 import { isInside, sqliteEndings } from './app-files.ts';
 import { Changes, readPresent, realOf, statOf, writeWhole } from './changes.ts';
+import { isCertbotFile } from './https/certbot-advice.ts';
+import { renewalHookOf } from './https/certbot-files.ts';
+import { domainsOf, helpWords, knowsDomains, withoutDomains } from './https/domains.ts';
+import { endRenewal, SiteCertificate } from './https/site-certificate.ts';
 import {
   type InstalledService,
   readServices,
@@ -45,6 +49,8 @@ const digestOf = (text: string): string => createHash('sha256').update(text).dig
 
 const isUnit = ({ path }: ServiceFile): boolean => path.startsWith(unitsFolder);
 
+const isPushHook = ({ path }: ServiceFile, { name }: ServicePlan): boolean => isInside(path, repositoryOf(name));
+
 function isChangedByHand({ path, text }: ServiceFile, installed: InstalledService | undefined): boolean {
   const present = readPresent(path);
   return present !== null && present !== text && digestOf(present) !== installed?.digests[path];
@@ -60,6 +66,9 @@ export async function installService(
   const [units, changes] = [new Units(plan.name), new Changes()];
   const former = findFormerUser(plan, installed);
   assertNameIsFree(plan, installed, former);
+  assertCanChangeDomains(plan, installed);
+  const certificate = domainsOf(plan).length > 0 ? new SiteCertificate(plan, installed, say) : null;
+  await certificate?.prepare();
   await assertPortsAreFree(plan, readServices(), units.isWanted);
   if (plan.hasReleases && !tryProgram(['sh', '-c', 'command -v git-shell']).isOk)
     throw serviceError('--git needs git: install it, for example with apt-get install git');
@@ -69,23 +78,26 @@ export async function installService(
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
   let served: Served;
   try {
-    served = applyChanges(request, installed, former, units, changes);
+    served = await applyChanges(request, installed, former, certificate, units, changes);
   } catch (error) {
     const problem = error instanceof LimpetError ? String(error.detail.problem ?? error.message) : messageOf(error);
-    throw serviceError([problem, ...changes.accessWarnings, undoChanges(plan, wasWanted, units, changes)].join('\n'));
+    const state = undoChanges(plan, wasWanted, units, changes);
+    throw serviceError([problem, ...changes.accessWarnings, ...changes.remains, state].join('\n'));
   }
   changes.commit();
   for (const line of changes.lines) say(line);
+  if (installed !== undefined && certificate === null) endHttps(installed, say);
   return served;
 }
 
-function applyChanges(
+async function applyChanges(
   { plan: asked, named, namesApp, changesTest }: InstallRequest,
   installed: InstalledService | undefined,
   former: Account | null,
+  certificate: SiteCertificate | null,
   units: Units,
   changes: Changes,
-): Served {
+): Promise<Served> {
   const restored = former === null ? findRestoredOwner(asked, installed) : null;
   const account = prepareAccount(asked, changes);
   if (restored !== null) adoptRestored(asked, restored, account, changes);
@@ -100,6 +112,12 @@ function applyChanges(
   own.chooseShared();
   // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
   const isCheckedLater = own.needsStop && presentFolderOf(asked) !== asked.folder;
+  if (certificate !== null) {
+    assertKnowsDomains(asked, account);
+    // A mistake in the other settings must not cost an order.
+    if (!isCheckedLater && domainsOf(installed).length === 0) check(withoutTls(asked), named, account);
+    await certificate.provide(account, units, changes);
+  }
   let given = isCheckedLater ? null : check(asked, named, account);
   if (asked.hasReleases) asUser(account, () => prepareReleases(asked, own, changes));
   if (changesTest && asked.test !== undefined) assertCanTest(asked, account);
@@ -108,10 +126,11 @@ function applyChanges(
   const { file: hookCommand, launcher } = prepareLauncher(asked, asked.hookCommand, isTooOld, account, changes);
   const plan = { ...asked, hookCommand };
 
-  // The hook is in a folder of the user.
-  const asOwner = <Result>(file: ServiceFile, act: () => Result): Result => asUser(isUnit(file) ? null : account, act);
+  // The hook of pushes is in a folder of the user.
+  const asOwner = <Result>(file: ServiceFile, act: () => Result): Result =>
+    asUser(isPushHook(file, plan) ? account : null, act);
   const edited = filesOf(plan).filter((file) => asOwner(file, () => isChangedByHand(file, installed)));
-  const editedHook = edited.find((file) => !isUnit(file));
+  const editedHook = edited.find((file) => isPushHook(file, plan));
   if (changesTest && editedHook !== undefined)
     throw serviceError(
       `the test is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the --test of limpet receive there, or delete the file so that Limpet writes it anew`,
@@ -176,7 +195,7 @@ function undoChanges({ name }: ServicePlan, wasWanted: boolean, units: Units, ch
     return `Limpet has undone its changes, but ${name} does not start as it was either: see journalctl -u ${name}`;
   return isTouched && wasWanted
     ? `Limpet has undone its changes, and ${name} serves as before.`
-    : 'Nothing was changed. Repair the cause, and run the command again.';
+    : `Nothing ${changes.remains.length > 0 ? 'else ' : ''}was changed. Repair the cause, and run the command again.`;
 }
 
 /** The user who has run the service so far, if the plan has another. */
@@ -253,13 +272,40 @@ function assertCanTest(plan: ServicePlan, account: Account): void {
   );
 }
 
+function assertKnowsDomains(plan: ServicePlan, account: Account): void {
+  const { isOk, output } = runLimpet(plan, account, helpWords);
+  if (!isOk || knowsDomains(output)) return;
+  throw serviceError(
+    `the Limpet in ${presentFolderOf(plan)} is too old for --domain: first upgrade it, as in Limpet's docs/upgrades.md`,
+  );
+}
+
+/** Refuses before the check of the ports, for which the owner may have to stop the site's proxy. */
+function assertCanChangeDomains(plan: ServicePlan, installed: InstalledService | undefined): void {
+  if (installed === undefined || domainsOf(plan).join() === domainsOf(installed).join()) return;
+  const edited = filesOf(plan).find((file) => isUnit(file) && isChangedByHand(file, installed));
+  if (edited !== undefined)
+    throw serviceError(
+      `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it anew`,
+    );
+  const account = findAccount(userOf(installed));
+  if (account !== null && domainsOf(plan).length > 0) assertKnowsDomains(plan, account);
+}
+
+const withoutTls = (plan: ServicePlan): ServicePlan => ({
+  ...plan,
+  start: { ...plan.start, flags: { ...withoutDomains(plan.start.flags), '--http2': ['false'] } },
+});
+
 /** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
 function check(plan: ServicePlan, named: NamedFiles, account: Account): string | null {
   const { app } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
   if (app !== undefined)
     return app && asUser(account, () => relative(realpathSync(presentFolderOf(plan)), realpathSync(app)));
   const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);
-  const remedy = named.allOutside.some((path) => existsSync(path) && !may(account, '-r', path))
+  // A moved certificate would miss its renewals.
+  const movable = named.allOutside.filter((path) => !isCertbotFile(path));
+  const remedy = movable.some((path) => existsSync(path) && !may(account, '-r', path))
     ? `\nIf you have named that file yourself, move it into ${plan.folder}, where Limpet lets the user read it.`
     : '';
   throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}`);
@@ -334,18 +380,28 @@ function writeRecord(
   changes.say(`wrote ${launcherFile}`);
 }
 
+function removeOwnFile(path: string, { digests }: InstalledService, say: Say): void {
+  const present = readPresent(path);
+  if (present === null) return;
+  const isOwn = digestOf(present) === digests[path];
+  if (isOwn) rmSync(path);
+  say(isOwn ? `removed ${path}` : `${path} was changed by hand, and stays, disabled`);
+}
+
+function endHttps(installed: InstalledService, say: Say): void {
+  if (domainsOf(installed).length === 0) return;
+  removeOwnFile(renewalHookOf(installed.name), installed, say);
+  endRenewal(installed.name, say);
+}
+
 /** Stops the service, which saves its sessions, and removes the units that Limpet has written. */
-export function uninstallService({ name, digests, launcher }: InstalledService, say: Say): void {
+export function uninstallService(installed: InstalledService, say: Say): void {
+  const { name, launcher } = installed;
   const units = [`${name}.service`, `${name}.socket`];
   for (const unit of units.filter((one) => tryProgram(['systemctl', 'cat', one]).isOk))
     runProgram(['systemctl', 'disable', '--now', unit]);
-  for (const path of units.map((unit) => join(unitsFolder, unit))) {
-    const present = readPresent(path);
-    if (present === null) continue;
-    const isOwn = digestOf(present) === digests[path];
-    if (isOwn) rmSync(path);
-    say(isOwn ? `removed ${path}` : `${path} was changed by hand, and stays, disabled`);
-  }
+  for (const unit of units) removeOwnFile(join(unitsFolder, unit), installed, say);
+  endHttps(installed, say);
   rmSync(recordFileOf(name));
   if (readPresent(launcherFile) === launcher) {
     const [next] = readServices();

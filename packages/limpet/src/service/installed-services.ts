@@ -38,7 +38,7 @@ export interface InstalledService extends Service {
   readonly launcher: string;
 }
 
-const recordsFolder = '/etc/limpet';
+export const recordsFolder = '/etc/limpet';
 
 export const recordFileOf = (name: string): string => join(recordsFolder, `${name}.service.json`);
 

@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { findConfigFiles, options } from '@limpet/config';
 import { readPresent } from './changes.ts';
+import { domainsOf } from './https/domains.ts';
 import { type InstalledService, workingFolderOf } from './installed-services.ts';
 import { serviceError } from './machine.ts';
 import { type ServicePlan, unitsFolder } from './service-files.ts';
@@ -77,9 +78,16 @@ export async function assertPortsAreFree(
     const mayBeOwn =
       isRunning &&
       (installed === undefined || adminAddressOf(installed) === null || own.some((its) => overlaps(its, address)));
-    if (other !== undefined) problems.push(`${address} belongs to the service ${other.name}: choose another ${flag}`);
+    const isFixed = domainsOf(plan).length > 0 && flag !== '--admin-port';
+    const remedy = isFixed
+      ? "put a proxy in front in place of --domain, as in Limpet's docs/production.md"
+      : `choose another ${flag}`;
+    const stop = isFixed
+      ? `stop it for good, as with systemctl disable --now caddy (ss -ltnp sport = ${portOf(address)} names it)`
+      : 'stop it';
+    if (other !== undefined) problems.push(`${address} belongs to the service ${other.name}: ${remedy}`);
     else if (!mayBeOwn && (await isInUse(address)))
-      problems.push(`another program listens on ${address}: stop it, or choose another ${flag}`);
+      problems.push(`another program listens on ${address}: ${stop}, or ${remedy}`);
   }
   if (problems.length > 0) throw serviceError(problems.join('\n'));
 }

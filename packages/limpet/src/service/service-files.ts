@@ -2,6 +2,8 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { formatCommand } from '../cli/command-line/shell-line.ts';
 import { packageFiles } from '../package-files.ts';
+import { formatRenewalHook, renewalHookOf } from './https/certbot-files.ts';
+import { domainsOf } from './https/domains.ts';
 import {
   deployArguments,
   repositoryOf,
@@ -119,8 +121,11 @@ WantedBy=multi-user.target
 `;
 }
 
-export const formatSocketUnit = ({ name, user = name, runDir, node, command, addresses }: ServicePlan): string =>
-  `${header(`${name}.socket`)}
+export function formatSocketUnit(plan: ServicePlan): string {
+  const { name, user = name, runDir, node, command, addresses } = plan;
+  // A machine may be set up so that `::` takes only IPv6.
+  const bothFamilies = domainsOf(plan).length > 0 ? 'BindIPv6Only=both\n' : '';
+  return `${header(`${name}.socket`)}
 [Unit]
 Description=The port of ${name}, which stays open during a restart
 # Otherwise the next request would undo systemctl stop.
@@ -128,7 +133,7 @@ StopWhenUnneeded=yes
 
 [Socket]
 ${addresses.map((address) => `ListenStream=${literal(address)}`).join('\n')}
-FreeBind=yes
+${bothFamilies}FreeBind=yes
 # Clients wait here during a restart. The kernel lowers it to net.core.somaxconn.
 Backlog=65535
 # For a stop that comes just between two starts of the service, when its own ExecStopPost does not run.
@@ -136,6 +141,7 @@ User=${user}
 Environment=${quoted(`LIMPET_RUN_DIR=${runDir}`)}
 ExecStopPost=-/bin/sh -c '${ifOrphans}; exec "$$@"' - ${commandLine([node, command, 'stop'])}
 `;
+}
 
 /** The manual's hook, for this app and this Node. */
 export function formatHook(plan: ServicePlan): string {
@@ -152,4 +158,5 @@ export const filesOf = (plan: ServicePlan): readonly ServiceFile[] => [
   { path: join(unitsFolder, `${plan.name}.service`), text: formatServiceUnit(plan) },
   { path: join(unitsFolder, `${plan.name}.socket`), text: formatSocketUnit(plan) },
   ...(plan.hasReleases ? [{ path: join(repositoryOf(plan.name), 'hooks/post-receive'), text: formatHook(plan) }] : []),
+  ...(domainsOf(plan).length > 0 ? [{ path: renewalHookOf(plan.name), text: formatRenewalHook(plan) }] : []),
 ];

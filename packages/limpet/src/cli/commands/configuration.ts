@@ -12,6 +12,7 @@ import {
   refuseProblems,
   type Settings,
 } from '@limpet/config';
+import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
 import { type Command, flag, jsonFlag, withAppOfFile } from '../command-line/command.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { chooseInstallation, ownInstallation } from '../start/installation.ts';
@@ -41,6 +42,7 @@ export const check: Command = {
       refuseProblems([...findAppProblems(settings), ...findUnusedFlags(settings, origins, true)]);
     const app = call.words[0] === undefined ? null : resolveApp(call, settings);
     const notice = app === null ? null : chooseInstallation(app.file, ownInstallation()).notice;
+    for (const advice of adviseOnCertbotFiles(settings)) call.screen.err(advice);
     refuseProblems(await findStartProblems(resolved));
     for (const note of resolved.notes) call.screen.err(note);
     if (call.flags.has('--json')) {

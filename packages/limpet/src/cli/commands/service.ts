@@ -1,5 +1,8 @@
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
 import { findKeysFile } from '../../service/account.ts';
+import { warnOfBlockedRenewals } from '../../service/https/certbot-advice.ts';
+import { listHttpRenewals } from '../../service/https/certbot-files.ts';
+import { domainsOf, httpPort } from '../../service/https/domains.ts';
 import { installService, uninstallService } from '../../service/install.ts';
 import { type InstalledService, readServices, repositoryOf, userOf } from '../../service/installed-services.ts';
 import { launcherFile } from '../../service/launcher.ts';
@@ -25,6 +28,12 @@ export const service: Command = {
   commonOptions: commonOptions.filter((name) => !['watch', 'upstream', 'store'].includes(name)),
   flags: [
     flag('--name <name>', "Name of the service and its user. Default: that of the app's folder."),
+    flag(
+      '--domain <name>',
+      'Serves HTTPS under this host name; may be repeated. The service then has ports 443 and 80, and certbot gets and renews its certificate. Later installs remember the name.',
+      'values',
+    ),
+    flag('--drop-domain <name>', 'Removes a name of --domain. Removing the last one ends HTTPS.', 'values'),
     flag('--git', 'Deploys each push to main. It makes release folders and a git repository for that.'),
     flag(
       '--writable <path>',
@@ -42,6 +51,7 @@ export const service: Command = {
     flag('--print', 'Prints the files instead of changing anything.'),
   ],
   examples: [
+    ['limpet service install app.js --domain shop.example', 'a site with HTTPS'],
     ['limpet service install app.js --trust-proxy loopback', 'behind Caddy or nginx on this machine'],
     ['limpet service install --writable uploads --writable app.db', 'lets the app save uploads and use SQLite'],
     ['limpet service install --git', 'lets the installed service take pushes'],
@@ -69,8 +79,13 @@ async function install(call: Invocation): Promise<void> {
   }
   for (const name of Object.keys(environment).filter((one) => one.startsWith('LIMPET_')))
     screen.out(`warning: the service does not get ${name} from this shell: use a flag or the configuration file`);
+  // certbot may ask a question on the terminal.
+  screen.progress(null);
   const { account, file, node } = await installService(request, installed, screen.out);
-  screen.out(`${plan.name} serves on ${plan.addresses[0]}, and starts at boot`);
+  if (settings.redirectPort === httpPort)
+    for (const line of warnOfBlockedRenewals(plan.name, settings.acmeWebroot, listHttpRenewals())) screen.out(line);
+  const urls = domainsOf(plan).map((domain) => `https://${domain}/`);
+  screen.out(`${plan.name} serves on ${urls.join(' and ') || plan.addresses[0]}, and starts at boot`);
   screen.raw(`  runs   ${file ?? 'its pools'} with ${node}, as the user ${account.name}`);
   if (plan.test !== undefined) screen.raw(`  tests  each push with: ${plan.test.command}`);
   screen.raw(`  backup ${formatCommand(listBackupPaths(request))}`);
@@ -105,9 +120,13 @@ function formatNextSteps(
       `         git push ${account.name}@<this host>:${repositoryOf(name)} main`,
     ];
   if (!/^(?:127\.|\[::1\])/.test(address) || settings.tlsCert.length > 0) return steps;
-  const trust =
-    settings.trustProxy.length === 0 ? ['         and run: limpet service install --trust-proxy loopback'] : [];
-  return [...steps, `  next   for TLS, put Caddy in front of ${address}, as in Limpet's docs/production.md`, ...trust];
+  const proxy = `put Caddy in front of ${address}, as in Limpet's docs/production.md`;
+  if (settings.trustProxy.length > 0) return [...steps, `  next   for TLS, ${proxy}`];
+  return [
+    ...steps,
+    '  next   for HTTPS, run: limpet service install --domain <host name>',
+    `         or ${proxy}, and run: limpet service install --trust-proxy loopback`,
+  ];
 }
 
 function uninstall(call: Invocation): void {

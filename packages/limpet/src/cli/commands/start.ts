@@ -13,6 +13,7 @@ import {
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '../../drill/endpoint.ts';
 import { packageFiles } from '../../package-files.ts';
+import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
 import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
 import { findRunDir, usageError, withAppOfFile } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
@@ -82,6 +83,7 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   const log = await openLog(call, wanted, ownInstallation().version);
   call.screen.progress('preparing the run directory and loading saved sessions');
   if (planner.notice !== null) log.info(planner.notice);
+  for (const advice of adviseOnCertbotFiles(wanted.settings)) log.info(advice);
   const withNotes = (request: typeof wanted): StartRequest => {
     for (const note of request.notes) log.info(note);
     return request;

@@ -1,0 +1,63 @@
+import { accessSync, constants, readlinkSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { Settings } from '@limpet/config';
+import { isInside } from '../app-files.ts';
+import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
+import { httpPort } from './domains.ts';
+
+/* What owners must do for the certificates that they have ordered themselves. */
+
+/** Also for a link to such a file. */
+export function isCertbotFile(path: string): boolean {
+  if (isInside(path, certbotFolder())) return true;
+  try {
+    return isInside(resolve(dirname(path), readlinkSync(path)), certbotFolder());
+  } catch {
+    return false;
+  }
+}
+
+function isClosed(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EACCES';
+  }
+}
+
+/** For settings that name certbot's own files in a way that fails now, or at the renewal. */
+export function adviseOnCertbotFiles({ tlsCert, tlsKey, redirectPort, acmeWebroot }: Settings): readonly string[] {
+  const files = [...tlsCert, ...tlsKey].filter(isCertbotFile);
+  const advice = [];
+  if (files.some(isClosed))
+    advice.push(
+      "Only root can read certbot's files, and a copy made by hand misses the renewals: let a --deploy-hook of certbot copy them for this user.",
+    );
+  if (files.some((path) => path.includes('/archive/')))
+    advice.push("A renewal does not replace the files in certbot's archive: name those in its folder live.");
+  if (files.length > 0 && redirectPort === httpPort && acmeWebroot === null)
+    advice.push(
+      'Unless certbot renews through the DNS, it needs port 80: give one folder to --acme-webroot and to certbot --webroot -w.',
+    );
+  const instead =
+    'Or let Limpet set all of that up: limpet service install --domain <name>, without the flags for TLS and ports.';
+  return advice.length === 0 ? [] : [[...advice, instead].join(' ')];
+}
+
+/** Warns of each certificate whose renewal fails because the service redirects port 80, and serves only `webroot` there. */
+export function warnOfBlockedRenewals(
+  name: string,
+  webroot: string | null,
+  renewals: readonly HttpRenewal[],
+): readonly string[] {
+  return renewals
+    .filter(({ webroots }) => webroots.length === 0 || webroots.some((path) => resolve(path) !== webroot))
+    .map(({ certName, webroots: [own] }) => {
+      const folder = webroot ?? own ?? '/var/www/html';
+      const serve = `mkdir -p ${folder} && limpet service install --name ${name} --acme-webroot ${folder}`;
+      const renew = `certbot renew --cert-name ${certName} --force-renewal --webroot -w ${folder}`;
+      const steps = webroot !== null ? renew : own === undefined ? `${serve} && ${renew}` : serve;
+      return `warning: the renewal of the certificate ${certName} needs port 80, which ${name} has. If nothing uses it, run certbot delete --cert-name ${certName}. Otherwise run: ${steps}`;
+    });
+}

@@ -1,0 +1,104 @@
+import { isIP } from 'node:net';
+import { join } from 'node:path';
+import { domainToASCII } from 'node:url';
+import { LimpetError } from '@limpet/core';
+import { recordsFolder, type Service } from '../installed-services.ts';
+
+/* `--domain` stands for flags of `limpet start`. A service's record has only those flags, so an older Limpet that rewrites it loses no name. */
+
+type Flags = Service['start']['flags'];
+
+export const [httpPort, httpsPort] = [80, 443];
+
+/** Root's hook writes here, so it is not in the service's own folder, which the app can change. */
+export const httpsFolderOf = (name: string): string => join(recordsFolder, `${name}.https`);
+
+/** One file has the chain and the key, so that one rename replaces both. */
+export const pairFileOf = (name: string): string => join(httpsFolderOf(name), 'site.pem');
+
+export const webrootOf = (name: string): string => join(httpsFolderOf(name), 'webroot');
+
+/** The names of `--domain`, the oldest first. */
+export function domainsOf(service: Pick<Service, 'name' | 'start'> | undefined): readonly string[] {
+  if (service === undefined || service.start.flags['--tls-cert']?.[0] !== pairFileOf(service.name)) return [];
+  return service.start.flags['--server-names']?.flatMap((list) => list.split(',')) ?? [];
+}
+
+/** `help` is what a Limpet prints for `helpWords`. */
+export const knowsDomains = (help: string): boolean => help.includes('--server-names');
+export const helpWords: readonly string[] = ['help', 'start', 'all'];
+
+const refusal = (problem: string): LimpetError => new LimpetError('LIMPET_USAGE', { problem });
+
+const publicName = /^(?=.{1,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]$/;
+
+/** The name as a certificate has it: in small ASCII letters, and without a final dot. */
+function readDomain(flag: string, text: string): string {
+  if (text.includes('*'))
+    throw refusal(`${flag} ${text} is a wildcard, which cannot be proved on port 80: give each name its own ${flag}`);
+  if (isIP(text.replace(/^\[|]$/g, '')) !== 0)
+    throw refusal(`${flag} ${text} is an address: point a host name to it, and give that name`);
+  if (/[/:?#@\\]/.test(text)) {
+    const url = text.includes('//') ? text : `https://${text}`;
+    const host = (URL.canParse(url) && new URL(url).hostname) || 'shop.example';
+    throw refusal(`${flag} ${text} is a URL, or a part of one: give only the host name, as in ${flag} ${host}`);
+  }
+  const name = domainToASCII(text.replace(/\.$/, ''));
+  if (publicName.test(name)) return name;
+  throw refusal(
+    `${flag} "${text}" is not a public host name: give one such as shop.example, of letters, digits, - and dots`,
+  );
+}
+
+/** Adds the names of `--domain` to those that the service has, and removes those of `--drop-domain`. Throws LIMPET_USAGE. */
+export function chooseDomains(flags: ReadonlyMap<string, readonly string[]>, former: readonly string[]): string[] {
+  const read = (flag: string): readonly string[] =>
+    (flags.get(flag) ?? []).flatMap((list) => list.split(',')).map((text) => readDomain(flag, text.trim()));
+  const [added, dropped] = [read('--domain'), read('--drop-domain')];
+  for (const name of dropped) {
+    if (added.includes(name)) throw refusal(`give either --domain or --drop-domain for ${name}`);
+    if (!former.includes(name))
+      throw refusal(`--drop-domain ${name} is no name of the service, which has ${former.join(', ') || 'none'}`);
+  }
+  return [...new Set([...former, ...added])].filter((name) => !dropped.includes(name));
+}
+
+const fixedFlagsOf = (name: string, domains: readonly string[], hasIpv6: boolean): Flags => ({
+  '--server-names': [domains.join()],
+  '--host': [hasIpv6 ? '::' : '0.0.0.0'],
+  '--port': [String(httpsPort)],
+  '--redirect-port': [String(httpPort)],
+  '--tls-cert': [pairFileOf(name)],
+  '--tls-key': [pairFileOf(name)],
+  '--acme-webroot': [webrootOf(name)],
+});
+
+/** Leaves out what `--domain` sets, and what is refused without TLS. */
+export function withoutDomains(flags: Flags): Flags {
+  const names = [...Object.keys(fixedFlagsOf('', [], true)), '--http2', '--tls-ciphers'];
+  return Object.fromEntries(Object.entries(flags).filter(([flag]) => !names.includes(flag)));
+}
+
+interface FlagSources {
+  readonly name: string;
+  readonly domains: readonly string[];
+  readonly hadDomains: boolean;
+  readonly hasIpv6: boolean;
+  /** The flags of the installed service that stay. */
+  readonly kept: Flags;
+  /** The flags of the command line. */
+  readonly given: Flags;
+}
+
+/** The service's flags of `limpet start`. Throws LIMPET_USAGE if the command line contradicts `--domain`. */
+export function chooseStartFlags({ name, domains, hadDomains, hasIpv6, kept, given }: FlagSources): Flags {
+  if (domains.length === 0) return { ...(hadDomains ? withoutDomains(kept) : kept), ...given };
+  const fixed = fixedFlagsOf(name, domains, hasIpv6);
+  const clashes = Object.keys(fixed).filter((flag) => flag in given && given[flag]?.join() !== fixed[flag]?.join());
+  if (clashes.length > 0) {
+    const drop = hadDomains ? `, or end HTTPS with --drop-domain ${domains.join()}` : '';
+    throw refusal(`--domain ${domains.join()} sets ${clashes.join(' and ')} itself: leave that out${drop}`);
+  }
+  const flags = { ...kept, ...given, ...fixed };
+  return { ...flags, '--http2': flags['--http2'] ?? ['true'] };
+}
