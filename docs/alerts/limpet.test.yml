@@ -141,3 +141,33 @@ tests:
           - exp_labels: { severity: critical, job: limpet, instance: a }
             exp_annotations:
               summary: "4 changes were acknowledged, and the external store does not have them."
+  - name: of two certificates for an hour, one is renewed after 40 minutes
+    interval: 1m
+    input_series:
+      - series: limpet_certificate_expiry_timestamp_seconds{job="limpet",instance="a",file="/etc/shop.pem"}
+        values: 3600x70
+      - series: limpet_certificate_lifetime_seconds{job="limpet",instance="a",file="/etc/shop.pem"}
+        values: 3600x70
+      - series: limpet_certificate_expiry_timestamp_seconds{job="limpet",instance="a",file="/etc/blog.pem"}
+        values: 3600x39 6000x30
+      - series: limpet_certificate_lifetime_seconds{job="limpet",instance="a",file="/etc/blog.pem"}
+        values: 3600x70
+    alert_rule_test:
+      - eval_time: 49m
+        alertname: LimpetCertificateExpiresSoon
+      - eval_time: 51m
+        alertname: LimpetCertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: { severity: warning, job: limpet, instance: a, file: /etc/shop.pem }
+            exp_annotations:
+              summary: "The certificate from /etc/shop.pem expires in 9m 0s."
+      - eval_time: 59m
+        alertname: LimpetCertificateExpired
+      - eval_time: 61m
+        alertname: LimpetCertificateExpiresSoon
+      - eval_time: 61m
+        alertname: LimpetCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, job: limpet, instance: a, file: /etc/shop.pem }
+            exp_annotations:
+              summary: "The certificate from /etc/shop.pem has expired, so browsers refuse the site."

@@ -81,3 +81,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "One response in a hundred waits longer than {{ $value | humanizeDuration }} for its session to be stored."
+      - alert: LimpetCertificateExpiresSoon
+        expr: (limpet_certificate_expiry_timestamp_seconds - time() > 0) < limpet_certificate_lifetime_seconds / 6
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate from {{ $labels.file }} expires in {{ $value | humanizeDuration }}."
+      - alert: LimpetCertificateExpired
+        expr: limpet_certificate_expiry_timestamp_seconds <= time()
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate from {{ $labels.file }} has expired, so browsers refuse the site."

@@ -93,8 +93,8 @@ test.skipIf(!isInstalled)(
     const names = new Set(
       (await query('{job="limpet"}')).map(({ metric }) => metric.__name__?.replace(/_(?:bucket|sum|count)$/, '')),
     );
-    // Those of repositories are there when sessions are in one.
-    const own = Object.keys(metrics).filter((name) => !name.startsWith('limpet_repository_'));
+    // Those of repositories are there when sessions are in one, and those of certificates with TLS.
+    const own = Object.keys(metrics).filter((name) => !/^limpet_(?:repository|certificate)_/.test(name));
     expect(own.filter((name) => !names.has(name))).toEqual([]);
     client.close();
     const text = (await fetchAdmin(cluster.adminUrl, '/metrics')).body;

@@ -99,6 +99,7 @@ export class Balancer {
   readonly #context: BalancerContext;
   /** Null until the supervisor has sent the settings. */
   #listener: HttpListener | null = null;
+  #tls: Tls | null = null;
   readonly #link: SupervisorLink;
   readonly #stopReports: readonly (() => void)[];
   readonly #use = watchUsage();
@@ -363,7 +364,7 @@ export class Balancer {
     accessLog.applySettings(isLogged ? { format, file, sample: welcome.accessLogSample } : null, settings.trust);
     if (settings.ticketKey !== null) this.#listener?.setTicketKey(settings.ticketKey);
     // A restarted supervisor does not know that this balancer is ready.
-    if (this.#isReady) this.#report({ kind: 'ready', notes: [] });
+    if (this.#isReady) this.#reportReady();
   }
 
   #start(): void {
@@ -384,9 +385,10 @@ export class Balancer {
     const proxyWaiting = new Semaphore(bounds?.proxyWaiting ?? proxyWaitingMax);
     const listener = new HttpListener(this.#context, tls, proxyWaiting, (error) => this.#fail(error));
     this.#listener = listener;
+    this.#tls = tls;
     listener.listen(listen, redirect, () => {
       this.#isReady = true;
-      this.#report({ kind: 'ready', notes: [] });
+      this.#reportReady();
     });
   }
 
@@ -400,6 +402,10 @@ export class Balancer {
   #probe({ cookie, sequence }: Extract<FromSupervisor, { kind: 'probe' }>): void {
     const pins = cookie === undefined ? [] : this.#context.pools.findPins(cookie, this.#cluster.table);
     this.#report({ kind: 'probed', sequence, ...(pins.length > 0 && { pins }) });
+  }
+
+  #reportReady(): void {
+    this.#report({ kind: 'ready', notes: [], ...(this.#tls && { certificates: this.#tls.validities }) });
   }
 
   #reportReset(upstream: NodeConnections): void {
@@ -445,6 +451,7 @@ export class Balancer {
       nodes,
       users: this.#users.read(),
       refusals: this.#context.refusals.read(),
+      ...(this.#tls && { certificates: this.#tls.validities }),
     });
     this.#context.pools.report();
   }

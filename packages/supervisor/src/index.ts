@@ -2,7 +2,7 @@ export type * from './base/api-types.ts';
 export { type AppVersion, type DesiredState, initialDesiredState } from './base/desired-state.ts';
 export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from './base/events.ts';
 export { askCluster, findRunningVersions } from './client/ask-cluster.ts';
-export { findFileErrors } from './client/find-file-errors.ts';
+export { findCertificateWarnings, findFileErrors } from './client/find-file-errors.ts';
 export { refuseWaiting } from './client/refuse-waiting.ts';
 export { requestNode } from './client/request-node.ts';
 export { stopOrphans } from './client/stop-orphans.ts';

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import { createSecureContext, type SecureContext, type Server, TLSSocket, type TlsOptions } from 'node:tls';
-import type { CertificateFiles } from '@limpet/core';
+import type { CertificateFiles, CertificateValidity } from '@limpet/core';
 import { type CertificatePair, Certificates, forwardSecretCiphers, stampOf, tlsVersionMin } from '@limpet/transport';
 import { certificateCheckMs, handshakeMs, tlsSessionMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
@@ -51,6 +51,11 @@ export class Tls {
       ALPNProtocols: this.#protocols,
       SNICallback: (name, done) => done(null, this.#contextFor(name)),
     };
+  }
+
+  /** Of the certificates in use. A refused file leaves the previous ones here. */
+  get validities(): readonly CertificateValidity[] {
+    return this.#certificates.validities;
   }
 
   get #protocols(): string[] {

@@ -52,6 +52,14 @@ export interface AccessLogSettings {
  */
 export type Lane = 'auto' | 'fast' | 'careful';
 
+/** When a certificate is valid, in milliseconds since the epoch. */
+export interface CertificateValidity {
+  /** The file from which it was loaded. */
+  readonly file: string;
+  readonly validFromMs: number;
+  readonly validUntilMs: number;
+}
+
 /** Paths of the PEM files with a certificate chain and its private key. SNI selects the certificate; the first is the default. */
 export interface CertificateFiles {
   readonly cert: string;

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Config } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
-import { Certificates, trustOf } from '@limpet/transport';
+import { Certificates, findExpiryWarning, trustOf } from '@limpet/transport';
 import { runDirectoryAt } from '../run-directory/run-directory.ts';
 import { loadKeys } from '../settings/keys.ts';
 
@@ -24,6 +24,10 @@ export function findFileErrors({
   // Pools may share a file.
   return [...new Map(errors.map((error) => [error.message, error])).values()];
 }
+
+/** The warnings that a start would log about the expiry of the certificates in these files. Throws LIMPET_TLS. */
+export const findCertificateWarnings = (tls: Config['tls']): readonly string[] =>
+  tls.flatMap((pair) => new Certificates([pair]).validities).flatMap((one) => findExpiryWarning(one, Date.now()) ?? []);
 
 function errorOf(check: () => unknown): readonly LimpetError[] {
   try {

@@ -173,6 +173,7 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
     case 'ready':
       slot.readyAt ??= performance.now();
       slot.restarts.everReady = true;
+      slot.certificates = message.certificates;
       checkServing(cluster);
       return;
     case 'stats':
@@ -187,6 +188,8 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       cluster.versionTotals.skipInherited(peer.name, peer.incarnation, message.nodes);
       cluster.operations.step({ kind: 'traffic', requests: cluster.figures.balancerRequests(peer.name) - before });
       cluster.balancers.refusals.record(message.refusals);
+      slot.certificates = message.certificates;
+      for (const line of cluster.balancers.certificates.takeNews(Date.now())) cluster.warn(line);
       cluster.rebalancer.recordUserLoad(peer.name, message.users);
       const capacity = { nodes: cluster.state.view?.ring.length ?? 0, processors };
       const overload = cluster.overload.record(message.nodes, capacity, performance.now());

@@ -14,6 +14,7 @@ import { noStats } from '../base/control-server.ts';
 import { type Audience, type DeathReport, openReport } from '../base/events.ts';
 import type { QueueFigures } from '../metrics/cluster-metrics.ts';
 import { estimatePairs, findTightest, planHeadroom } from '../metrics/headroom.ts';
+import type { CertificateStatus } from '../metrics/served-certificates.ts';
 import { type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 import type { BalancerSlot } from '../processes/balancers.ts';
 import type { NodeSlot } from '../rules/operations/nodes.ts';
@@ -71,6 +72,8 @@ export interface Status extends OperationStatus {
   readonly appMemory?: readonly string[];
   /** Restarts that the app may need because of what it does only at its start, each with its command; absent if there are none. */
   readonly restartAdvice?: readonly string[];
+  /** The TLS certificates that the balancers serve; absent if there are none. */
+  readonly certificates?: readonly CertificateStatus[];
   /** The balancers' request parser. */
   readonly lane: Lane;
   /** The file of the main version, which a deploy replaces. Null: there are only pools. */
@@ -161,6 +164,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
   const { options, workers, state, desired, losses, deaths } = cluster;
   const { view } = state;
   const refusals = cluster.balancers.refusals.recent(Date.now());
+  const certificates = cluster.balancers.certificates.describe(Date.now());
   const restartAdvice = findRestartAdvice(cluster);
   const nodes = state.slots.map((slot) => describeNode(cluster, slot, audience));
   return {
@@ -189,6 +193,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     appSessions: cluster.appSessions.current,
     appMemory: cluster.appMemory.current,
     ...(restartAdvice.length > 0 && { restartAdvice }),
+    ...(certificates.length > 0 && { certificates }),
     lane: options.lane,
     appFile: options.app && fileOf(options.app, desired.main),
     runDir: cluster.run.path,

@@ -1,5 +1,6 @@
-import { LimpetError } from '@limpet/core';
+import { type CertificateValidity, LimpetError } from '@limpet/core';
 import { LimitRefusals } from '../metrics/findings.ts';
+import { ServedCertificates } from '../metrics/served-certificates.ts';
 import { RestartPolicy } from '../rules/operations/back-off.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import { BalancerWatch } from './balancer-watch.ts';
@@ -21,6 +22,8 @@ export interface BalancerSlot {
   /** The failure that it has reported. */
   failure: { readonly code: string; readonly message: string } | null;
   running: RunningChild | null;
+  /** Those that its running process serves. */
+  certificates?: readonly CertificateValidity[] | undefined;
   /** Of the last process. */
   watch?: BalancerWatch;
 }
@@ -29,6 +32,7 @@ export interface BalancerSlot {
 export class Balancers {
   readonly refusals = new LimitRefusals();
   readonly slots: BalancerSlot[] = [];
+  readonly certificates = new ServedCertificates(this.slots);
   readonly #environment: ProcessEnvironment;
   readonly #port: PublicPort;
   readonly #onGivenUp: (error: LimpetError) => void;
@@ -111,6 +115,7 @@ export class Balancers {
     running.onDeath((status) => {
       const how = watch.hung === null ? formatExit(status) : `killed for hanging: ${watch.hung}`;
       slot.running = null;
+      slot.certificates = undefined;
       slot.output.finish();
       if (!this.#isStopping && slot.readyAt !== null) {
         this.#environment.emit({ kind: 'balancer-died', balancer: slot.name, how });

@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
-import { type CertificateFiles, LimpetError } from '@limpet/core';
+import { type CertificateFiles, type CertificateValidity, LimpetError } from '@limpet/core';
 
 /** Every process loads this file, and most never need Node's TLS, which is slow to load. */
 export const loadTls = (): typeof import('node:tls') => process.getBuiltinModule('node:tls');
@@ -18,15 +18,25 @@ export interface CertificatePair {
 interface LoadedCertificate {
   readonly pair: CertificatePair;
   readonly leaf: X509Certificate;
+  readonly file: string;
 }
 
 /** Loads certificates with their keys, and selects one by SNI. */
 export class Certificates {
   readonly #loaded: readonly LoadedCertificate[];
+  /** Leaves out a certificate whose dates cannot be read. */
+  readonly validities: readonly CertificateValidity[];
 
   /** Needs at least one pair. Throws LIMPET_TLS with the file and the reason. */
   constructor(files: readonly CertificateFiles[]) {
     this.#loaded = files.map(loadPair);
+    this.validities = this.#loaded
+      .map(({ file, leaf }) => ({
+        file,
+        validFromMs: Date.parse(leaf.validFrom),
+        validUntilMs: Date.parse(leaf.validTo),
+      }))
+      .filter(({ validFromMs, validUntilMs }) => Number.isFinite(validFromMs + validUntilMs));
   }
 
   /** For clients that name no host, or one that is in no certificate: the first pair. */
@@ -73,7 +83,7 @@ function loadPair(files: CertificateFiles): LoadedCertificate {
   if (isLocked(key)) throw new LimpetError('LIMPET_TLS', { file: files.key, why: unlock });
   try {
     loadTls().createSecureContext({ cert, key });
-    return { pair: { cert, key }, leaf };
+    return { pair: { cert, key }, leaf, file: files.cert };
   } catch (error) {
     const why = `it is no key in PEM for the certificate ${files.cert}`;
     const found = isMisordered(cert, key) ? { file: files.cert, why: reorder } : { file: files.key, why };

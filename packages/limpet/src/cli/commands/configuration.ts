@@ -11,6 +11,7 @@ import {
   type ResolvedOptions,
   refuseProblems,
   type Settings,
+  tlsPairs,
 } from '@limpet/config';
 import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
 import { type Command, flag, jsonFlag, withAppOfFile } from '../command-line/command.ts';
@@ -45,6 +46,8 @@ export const check: Command = {
     for (const advice of adviseOnCertbotFiles(settings)) call.screen.err(advice);
     refuseProblems(await findStartProblems(resolved));
     for (const note of resolved.notes) call.screen.err(note);
+    const { findCertificateWarnings } = await import('@limpet/supervisor');
+    for (const warning of findCertificateWarnings(tlsPairs(settings))) call.screen.err(`warning: ${warning}`);
     if (call.flags.has('--json')) {
       const found = { app: app?.file ?? null, configFile: file?.path ?? null, pools: planPools(settings) };
       call.screen.out(JSON.stringify({ ...found, settings, origins }));

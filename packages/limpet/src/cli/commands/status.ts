@@ -82,6 +82,7 @@ export interface ShownStatus
     | 'appSessions'
     | 'appMemory'
     | 'restartAdvice'
+    | 'certificates'
     | 'lane'
     | 'pools'
     | 'versions'
@@ -145,6 +146,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),
     ...nodes.flatMap(({ id, full }) => (full === undefined ? [] : [`${id} is full: ${full}`])),
+    ...(status.certificates ?? []).map(formatCertificate),
     ...formatSessionLog(status.sessionLog),
     ...formatLoss(status),
     ...formatTrouble(status),
@@ -155,6 +157,11 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...formatPools(status.pools),
   ];
 }
+
+const formatCertificate = ({ file, validUntilMs, warning }: NonNullable<Status['certificates']>[number]): string =>
+  warning === undefined
+    ? `the certificate from ${file} is valid until ${new Date(validUntilMs).toISOString().slice(0, 10)}`
+    : `warning: ${warning}`;
 
 /** Lines of `limpet status` for a cluster whose supervisor is gone. */
 export function formatUnsupervised({ url, balancers, nodes }: UnsupervisedStatus): readonly string[] {

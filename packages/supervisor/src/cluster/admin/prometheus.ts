@@ -11,6 +11,7 @@ import {
   workerMetrics,
 } from '@limpet/core';
 import type { WorkerStats } from '../../base/control-server.ts';
+import type { CertificateStatus } from '../../metrics/served-certificates.ts';
 import type { UpstreamStatus } from '../../upstreams/pool-status.ts';
 import type { Status } from '../status.ts';
 
@@ -68,6 +69,9 @@ const upstreams: Rows<UpstreamStatus> = ({ status }) =>
 
 const ofCluster = per<Status>(({ status }) => [[{}, status]]);
 const perLog = per<LogStats>(having(workers, ({ log }) => log));
+const perCertificate = per<CertificateStatus>(({ status }) =>
+  (status.certificates ?? []).map((row) => [{ file: row.file }, row]),
+);
 const perProcess = per<ProcessUsage>(({ uses }) => labelled('process', uses));
 
 /** The metrics of a table that processes count. */
@@ -202,6 +206,14 @@ export const metrics: Readonly<Record<string, Metric>> = {
     help: '1 while the balancer serves, 0 while it starts, hangs or is dead.',
     samples: ({ status }) => status.balancers.map(({ id, health }) => [{ process: id }, health === 'alive']),
   },
+  limpet_certificate_expiry_timestamp_seconds: {
+    help: 'When the TLS certificate that the balancers serve expires.',
+    samples: perCertificate(({ validUntilMs }) => validUntilMs / 1_000),
+  },
+  limpet_certificate_lifetime_seconds: {
+    help: 'The whole time for which that certificate is valid.',
+    samples: perCertificate(({ validFromMs, validUntilMs }) => (validUntilMs - validFromMs) / 1_000),
+  },
   limpet_upstream_up: {
     help: '1 while checks find that the upstream of a pool serves.',
     samples: per(upstreams)(({ health }) => health === 'up'),
@@ -261,8 +273,10 @@ const byRole = (primary: number, buddy: number) =>
 export const typeOf = (name: string, { bounds }: Metric): 'counter' | 'gauge' | 'histogram' =>
   bounds === undefined ? (name.endsWith('_total') ? 'counter' : 'gauge') : 'histogram';
 
+const escapeLabel = (text: string): string => text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n');
+
 function formatSample(name: string, labels: Labels, value: number): string {
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${text}"`);
+  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escapeLabel(String(text))}"`);
   return `${name}${pairs.length === 0 ? '' : `{${pairs.join(',')}}`} ${value}`;
 }
 
