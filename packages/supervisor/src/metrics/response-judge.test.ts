@@ -291,6 +291,36 @@ describe("a burst of the old version's errors", () => {
   });
 });
 
+describe('a site whose errors come in clumps, as when a dashboard refreshes its failing tiles', () => {
+  /** How many deploys are rolled back, of one for each second between two clumps. Twenty other requests come each second. */
+  function countRollbacks(everySeconds: number, clump: number, newErrors: number): number {
+    const isRolledBack = (readySecond: number): boolean => {
+      const { judge, report } = deployAt(1_000 * readySecond);
+      for (let second = 1; second <= readySecond + 30; second += 1) {
+        const [tiles, isNew] = [second % everySeconds === 0 ? clump : 0, second > readySecond];
+        report(20 + tiles, tiles + (isNew ? newErrors : 0));
+        if (isNew && failureOf(judge, byDefault, 'v1') !== null) return true;
+      }
+      return false;
+    };
+    return Array.from({ length: everySeconds }, (_, at) => 120 + at).filter(isRolledBack).length;
+  }
+
+  test.each([
+    [10, 25],
+    [8, 40],
+    [5, 15],
+  ])(
+    'rolls a broken release back, and seldom a sound one, with a clump every %d s of %d errors',
+    (everySeconds, clump) => {
+      const [sound, broken] = [0, 15].map((newErrors) => countRollbacks(everySeconds, clump, newErrors));
+      // A clump in the first two seconds that count is too large a share of so few requests.
+      expect(sound).toBeLessThanOrEqual(2);
+      expect(broken).toBe(everySeconds);
+    },
+  );
+});
+
 describe('a version whose first response is 503', () => {
   /** It gets ten requests a second, and fails all of them at first. Returns when and how its watch of ten seconds ends. */
   function watch(startSeconds: number, laterErrors: number, wasUnavailable = true): string {
