@@ -1,6 +1,6 @@
 import { headBytesCeiling } from '@limpet/core';
 import { type FieldsOf, fieldsOf } from '../parsing/fields.ts';
-import { duration, durationOrNever, networks, size, sizeOrAny, whole } from '../parsing/option-readers.ts';
+import { duration, durationOrNever, networks, size, sizeOrAny, whole, wholeOrAny } from '../parsing/option-readers.ts';
 import { hour, kib, second, year } from '../parsing/quantities.ts';
 import { allTaking } from '../parsing/reader.ts';
 
@@ -118,7 +118,7 @@ export const clientLimitOptions = allTaking('now', {
     effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   nodeRequests: {
-    reader: whole(0, 100_000),
+    reader: wholeOrAny(100_000),
     byDefault: '0',
     means:
       "How many requests each balancer gives a node at a time. A request counts until its response begins. Further ones wait in the node's queue. 0 means no limit.",

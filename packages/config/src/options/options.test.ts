@@ -325,9 +325,22 @@ test('refuses pools given as text that have a name twice', () => {
 
 test('reads off like 0 where 0 turns a limit off', () => {
   const { settings, problems } = resolve(
-    { '--hang-kill': 'off', '--body-bytes': 'no' },
+    { '--hang-kill': 'off', '--body-bytes': 'no', '--node-requests': 'off' },
     {},
     fileOf({ maxMemory: false }),
   );
-  expect([settings.hangKill, settings.bodyBytes, settings.maxMemory, problems]).toEqual([0, 0, 0, []]);
+  expect([settings.hangKill, settings.bodyBytes, settings.maxMemory, settings.nodeRequests, problems]).toEqual([
+    0,
+    0,
+    0,
+    0,
+    [],
+  ]);
+});
+
+test('notes that --queue-timeout does nothing without --node-requests', () => {
+  const note = [expect.stringContaining('--queue-timeout has no effect without --node-requests')];
+  expect(resolve({ '--queue-timeout': '2s' }).notes).toEqual(note);
+  expect(resolve({ '--node-requests': 'off' }, {}, fileOf({ queueTimeout: '2s' })).notes).toEqual(note);
+  expect([resolve({ '--queue-timeout': '2s', '--node-requests': '32' }).notes, resolve().notes]).toEqual([[], []]);
 });

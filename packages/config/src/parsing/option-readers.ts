@@ -33,6 +33,12 @@ export const whole = (min: number, max: number): OptionReader<number> => ({
   read: (written) => readWhole(written, min, max),
 });
 
+/** A limit, or 0 (or `off`) for none. */
+export const wholeOrAny = (max: number): OptionReader<number> => ({
+  ...whole(0, max),
+  read: (written) => (readSwitch(written) === false ? 0 : readWhole(written, 0, max)),
+});
+
 export const wholeOrAuto = (min: number, max: number): OptionReader<number> => ({
   ...single,
   placeholder: '<n|auto>',
