@@ -3,11 +3,13 @@ import { fileURLToPath } from 'node:url';
 
 export const limpetBin = fileURLToPath(new URL('./bin/limpet.js', import.meta.resolve('limpet/package.json')));
 
-const commandMs = 90_000;
+export const commandMs = 90_000;
 
 /** The fields of `limpet kill --json` that the tour and the load print. */
 export interface KillReport {
   readonly node: string;
+  /** When the death was proven, in milliseconds since the epoch. */
+  readonly at: number;
   readonly sessions: number | null;
   readonly took: Readonly<Record<string, number>>;
   readonly detectedMs: number | null;

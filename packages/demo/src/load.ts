@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import { formatKill, killLater, refuseKill } from './load/kill.ts';
+import { findLateKill, formatKill, killLater, refuseKill } from './load/kill.ts';
 import { findTarget, loadHelp, readOptions, refuseTarget } from './load/options.ts';
 import { formatJson, formatPlan, formatReport, isIntact } from './load/report.ts';
 import { runLoad } from './load/run.ts';
@@ -26,18 +26,22 @@ async function main(): Promise<number> {
   if (!options.json) print(formatPlan(options, url));
   const ended = new AbortController();
   const killing = kill === undefined ? null : killLater(runDir, kill, duration * 500, ended.signal);
-  const result = await runLoad(options, url, stopOnInterrupt, options.json ? undefined : showProgress, () =>
-    ended.abort(),
-  );
+  const result = await runLoad(options, url, {
+    onStop: stopOnInterrupt,
+    onProgress: options.json ? undefined : showProgress,
+    onLoadEnd: () => ended.abort(),
+    killing,
+  });
   const killed = await killing;
-  if (typeof killed === 'string') console.error(`load: ${killed}`);
   const report = typeof killed === 'string' ? null : killed;
+  const problem = typeof killed === 'string' ? killed : killed && findLateKill(killed, result.lastResponseAt);
+  if (problem !== null) console.error(`load: ${problem}`);
   if (options.json) console.log(formatJson(result, report));
   else {
     printTable(result.table);
-    print([...(report === null ? [] : [formatKill(report)]), formatReport(result)].join('\n'));
+    print([...(report === null || problem !== null ? [] : [formatKill(report)]), formatReport(result)].join('\n'));
   }
-  return isIntact(result.tally) && typeof killed !== 'string' ? 0 : 1;
+  return isIntact(result.tally) && problem === null ? 0 : 1;
 }
 
 /** Ctrl-C ends the load and prints the report; a second one exits at once. Under npm each signal arrives twice within a millisecond. */

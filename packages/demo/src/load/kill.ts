@@ -26,6 +26,10 @@ export async function killLater(
   return runLimpet<KillReport>(runDir, 'kill', node).catch((error: Error) => error.message);
 }
 
+/** Says so if the kill has come after the load's last response, as after Ctrl-C or `--requests`. Null otherwise. */
+export const findLateKill = ({ node, at }: Pick<KillReport, 'node' | 'at'>, lastResponseAt: number): string | null =>
+  at <= lastResponseAt ? null : `${node} was killed only after the load had ended, so these counts show no failover`;
+
 /** `n3 was killed under the load; n1, n2 and n4 took over its 48 sessions`. */
 export function formatKill({ node, sessions, took }: KillReport): string {
   const buddies = Object.keys(took)

@@ -6,6 +6,7 @@ const resultWith = (uncertain: number): LoadResult => ({
   sessions: 1,
   connections: 1,
   seconds: 1,
+  lastResponseAt: 0,
   requestsPerSecond: 100,
   latencyMs: { p50: 1, p99: 2 },
   table: '',

@@ -57,6 +57,8 @@ export interface LoadResult {
   readonly sessions: number;
   readonly connections: number;
   readonly seconds: number;
+  /** The end of the load, in milliseconds since the epoch. */
+  readonly lastResponseAt: number;
   readonly requestsPerSecond: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number };
   /** autocannon's own tables of latency and throughput. */
@@ -99,5 +101,7 @@ function formatVerdict(counters: Readonly<LoadCounters>): string {
   return isWrong ? 'NOT every session holds what was acknowledged' : 'NOT every session could be checked';
 }
 
-export const formatJson = ({ tally, table: _, ...result }: LoadResult, kill: KillReport | null): string =>
-  JSON.stringify({ ok: isIntact(tally), ...result, ...tally, ...(kill !== null && { kill }) });
+export const formatJson = (
+  { tally, table: _, lastResponseAt: __, ...result }: LoadResult,
+  kill: KillReport | null,
+): string => JSON.stringify({ ok: isIntact(tally), ...result, ...tally, ...(kill !== null && { kill }) });

@@ -1,6 +1,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { findLateKill } from './kill.ts';
 import { formatReport, isIntact } from './report.ts';
 import { runLoad } from './run.ts';
 
@@ -133,3 +135,16 @@ test('counts errors and ends when the app goes away', async () => {
   expect(result.tally.errors).toBeGreaterThan(0);
   expect(result.tally).toMatchObject({ lost: 0, doubled: 0, unchecked: 7 });
 }, 15_000);
+
+test('goes on after its time until a late kill has come', async () => {
+  const killing = sleep(3_000).then(() => ({ node: 'n3', at: Date.now() }));
+  const reported = killing.then(() => sleep(500));
+  const endless = { ...options, requests: 5_000_000, duration: 1 };
+  const { lastResponseAt } = await runLoad(endless, await counterServer(), { killing: reported });
+  expect(findLateKill(await killing, lastResponseAt)).toBeNull();
+});
+
+test('says that a kill has missed a load that has run out of requests', async () => {
+  const { lastResponseAt } = await runLoad(options, await counterServer());
+  expect(findLateKill({ node: 'n3', at: Date.now() + 1 }, lastResponseAt)).toContain('only after the load had ended');
+});

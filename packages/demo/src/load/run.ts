@@ -1,6 +1,7 @@
 import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import autocannon from 'autocannon';
+import { commandMs } from '../limpet-command.ts';
 import { driveConnection } from './connection.ts';
 import type { LoadOptions } from './options.ts';
 import { type LoadCounters, type LoadResult, newCounters } from './report.ts';
@@ -13,17 +14,20 @@ const errorsMax = 2_000;
 /** Time limit for the final read of all sessions. */
 const checkMs = 30_000;
 
-/**
- * Loads the app's counter over many sessions for `duration` seconds or `requests` requests, then verifies each session within `checkMs`.
- * `onStop` receives a function that ends the load early, `onProgress` a line each second. `onLoadEnd` is called before the verification.
- */
-export async function runLoad(
-  options: LoadOptions,
-  url: string,
-  onStop: (stop: () => void) => void = () => {},
-  onProgress: (line: string) => void = () => {},
-  onLoadEnd: () => void = () => {},
-): Promise<LoadResult> {
+interface LoadControl {
+  /** Receives a function that ends the load early. */
+  readonly onStop?: (stop: () => void) => void;
+  /** Receives a line each second. */
+  readonly onProgress?: ((line: string) => void) | undefined;
+  /** Called before the verification. */
+  readonly onLoadEnd?: () => void;
+  /** A kill, which a busy machine may delay. The load goes on after its `duration` until this has ended. */
+  readonly killing?: Promise<unknown> | null;
+}
+
+/** Loads the app's counter over many sessions for `duration` seconds or `requests` requests, then verifies each session within `checkMs`. */
+export async function runLoad(options: LoadOptions, url: string, control: LoadControl = {}): Promise<LoadResult> {
+  const { onStop, onProgress, onLoadEnd, killing } = control;
   const tally = newCounters();
   // In microseconds: autocannon's own histogram resolves only whole milliseconds.
   const latency = createHistogram();
@@ -32,13 +36,15 @@ export async function runLoad(
   const drivers: ReturnType<typeof driveConnection>[] = [];
 
   const startedAt = performance.now();
+  const timeIsUp = sleep(1_000 * options.duration, null, { ref: false });
+  let lastResponseAt = 0;
   const measured = await new Promise<autocannon.Result>((resolve, reject) => {
     const instance = autocannon(
       {
         url,
         connections,
         pipelining: 1,
-        duration: options.duration,
+        duration: options.duration + commandMs / 1_000,
         timeout: responseWaitSeconds,
         maxOverallRequests: Math.max(options.requests, connections),
         bailout: errorsMax,
@@ -50,24 +56,29 @@ export async function runLoad(
       },
       (error, result) => (error ? reject(error) : resolve(result)),
     );
+    instance.on('response', () => {
+      lastResponseAt = Date.now();
+    });
     instance.on('tick', () => {
       const time = `${Math.floor((performance.now() - startedAt) / 1000)} of ${options.duration} s`;
-      onProgress(`${time}: ${tally.requests} requests, ${tally.errors} errors, ${tally.lost} lost`);
+      onProgress?.(`${time}: ${tally.requests} requests, ${tally.errors} errors, ${tally.lost} lost`);
     });
-    onStop(() => instance.stop());
+    onStop?.(() => instance.stop());
+    void Promise.all([timeIsUp, killing]).then(() => instance.stop());
   });
   const seconds = (performance.now() - startedAt) / 1000;
-  onLoadEnd();
+  onLoadEnd?.();
   for (const driver of drivers) driver.finish();
   const answered = tally.requests - tally.errors;
 
-  const checking = setInterval(() => onProgress(`checking sessions: ${tally.checked} of ${options.sessions}`), 250);
+  const checking = setInterval(() => onProgress?.(`checking sessions: ${tally.checked} of ${options.sessions}`), 250);
   await verifyAll(users, connections, url, tally).finally(() => clearInterval(checking));
   return {
     url,
     sessions: options.sessions,
     connections,
     seconds,
+    lastResponseAt,
     requestsPerSecond: answered / seconds,
     latencyMs: { p50: latency.percentile(50) / 1_000, p99: latency.percentile(99) / 1_000 },
     table: autocannon.printResult(measured, { outputStream: process.stdout }),

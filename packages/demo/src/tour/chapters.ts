@@ -40,8 +40,10 @@ export async function meet({ output, customer }: Tour): Promise<BankResponse> {
 async function underLoad<T>({ bank, customer }: Tour, action: () => Promise<T>) {
   let stop = (): void => {};
   const options = { ...crowd, duration: loadSecondsMax, requests: 5_000_000, url: null, runDir: '', json: false };
-  const load = runLoad(options, bank.url, (end) => {
-    stop = end;
+  const load = runLoad(options, bank.url, {
+    onStop(end) {
+      stop = end;
+    },
   });
   const work = new Promise((resolve) => setTimeout(resolve, warmUpMs)).then(action);
   try {
