@@ -111,6 +111,17 @@ describe('--node-requests', () => {
     for (const socket of sockets) socket.terminate();
   });
 
+  test("lets a WebSocket's handshake pass the queue of a full node", async () => {
+    const release = await fill();
+    const served = await queueWrites();
+    const socket = new WebSocket(cluster.url, { headers: { cookie: user.cookieHeader }, handshakeTimeout: 30_000 });
+    await once(socket, 'open');
+    expect(runsOf('write')).toEqual([]);
+    socket.terminate();
+    await release();
+    await served();
+  });
+
   test('refuses a request after the --queue-timeout of a reload, and does not blame the version', async () => {
     const release = await fill();
     await reload({ queueTimeout: '100ms' });
@@ -157,6 +168,23 @@ describe('--node-requests', () => {
     const deployed = operate(cluster, 'deploy', app, '--over', '0s');
     expect(await served()).not.toContain(node);
     await Promise.all([release(), deployed]);
+  });
+
+  test("names the new version's refusals at the end of a deploy, and rolls nothing back for them", async () => {
+    await reload({ queueTimeout: '100ms' });
+    const deployed = operate(cluster, 'deploy', app, '--over', '10s', '--keep-old', '1s', '--name', 'full');
+    await waitUntil(async () => {
+      user = new Client(cluster.url);
+      node = (await user.get('/')).body;
+      return (await cluster.status()).nodes.some(({ id, version }) => id === node && version === 'full');
+    });
+    const release = await fill();
+    for (const { status } of await Promise.all(times(30, () => user.get('/')))) expect(status).toBe(503);
+    await release();
+    const said = await deployed;
+    expect(said).toContain('note: --node-requests has refused 30 requests for full with status 503, and had refused 0');
+    expect(said).not.toContain('--ready-path');
+    await reload();
   });
 
   test('serves waiting requests before the cluster stops', async () => {

@@ -95,6 +95,8 @@ export interface VersionStatus extends VersionFigures {
   readonly keptUntilMs: number | null;
   readonly nodes: readonly string[];
   readonly sessions: number;
+  /** Requests that the queues of `--node-requests` have refused; absent if there were none. */
+  readonly refused?: number;
 }
 
 interface BalancerStatus {
@@ -226,6 +228,7 @@ function describeVersions({ desired, versionTotals }: ClusterContext, all: reado
     sessions: sessionsOf(name),
     keptUntilMs: kept?.untilMs ?? null,
     ...versionFiguresOf(versionTotals.of(name)),
+    ...(versionTotals.of(name).queueRefusals > 0 && { refused: versionTotals.of(name).queueRefusals }),
   }));
 }
 

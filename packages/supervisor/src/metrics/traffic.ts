@@ -48,6 +48,8 @@ export interface NodeTraffic {
   readonly retries: number;
   /** Those of them that went to another node than the attempt before. */
   readonly failovers: number;
+  /** Requests that its queue has refused. `requests` and `errors` lack those that have run nowhere. */
+  readonly queueRefusals: number;
   readonly inFlight: number;
 }
 
@@ -65,10 +67,12 @@ export const noTraffic: NodeTraffic = {
   waitBuckets: [],
   retries: 0,
   failovers: 0,
+  queueRefusals: 0,
   inFlight: 0,
 };
 
-export function trafficOf({ codes, latency, queueWait, retries, failovers, inFlight }: NodeCounters): NodeTraffic {
+export function trafficOf(counters: NodeCounters): NodeTraffic {
+  const { codes, latency, queueWait, retries, failovers, queueRefusals, inFlight } = counters;
   const answered = (from: number): number =>
     codes.reduce((sum, [code, fast, careful]) => (code >= from ? sum + fast + careful : sum), 0);
   return {
@@ -79,6 +83,7 @@ export function trafficOf({ codes, latency, queueWait, retries, failovers, inFli
     waitBuckets: queueWait.counts,
     retries,
     failovers,
+    queueRefusals,
     inFlight,
   };
 }

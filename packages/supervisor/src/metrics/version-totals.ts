@@ -1,7 +1,7 @@
 import type { NodeCounters } from '@limpet/core';
 import { type NodeTraffic, quantile, type TrafficFigures, trafficOf, withAllCounters } from './traffic.ts';
 
-type VersionCounters = Pick<NodeTraffic, 'requests' | 'clientErrors' | 'errors' | 'buckets'>;
+type VersionCounters = Pick<NodeTraffic, 'requests' | 'clientErrors' | 'errors' | 'queueRefusals' | 'buckets'>;
 
 /** Requests of one version since it was started, or since this supervisor was. */
 export interface VersionFigures {
@@ -25,7 +25,7 @@ interface NodeAccount {
   counted: VersionCounters;
 }
 
-export const noRequests: VersionCounters = { requests: 0, clientErrors: 0, errors: 0, buckets: [] };
+export const noRequests: VersionCounters = { requests: 0, clientErrors: 0, errors: 0, queueRefusals: 0, buckets: [] };
 
 /** Counts requests by version. Balancers count them by node name, and a name passes from one version to another. */
 export class VersionTotals {
@@ -104,6 +104,7 @@ function combine(
     requests: what(one.requests, other.requests),
     clientErrors: what(one.clientErrors, other.clientErrors),
     errors: what(one.errors, other.errors),
+    queueRefusals: what(one.queueRefusals, other.queueRefusals),
     buckets: Array.from({ length }, (_, at) => what(one.buckets[at] ?? 0, other.buckets[at] ?? 0)),
   };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { describeCanaries, describeFailures } from './deploy-notes.ts';
+import { describeCanaries, describeFailures, describeRefusals } from './deploy-notes.ts';
 
 const main = { name: 'v2', share: null, keptUntilMs: null, nodes: ['n3'], requests: 400, errors: 9 };
 const kept = { ...main, name: 'v1', share: 0, keptUntilMs: 1 };
@@ -21,6 +21,16 @@ describe('the end of a deploy', () => {
   test('gives no such advice without failures, or after a rollback', () => {
     expect(describeFailures({ versions: [{ ...main, errors: 0 }], appFile }, 'v2', old)).toEqual([]);
     expect(describeFailures({ versions: [main], appFile }, 'v3', old)).toEqual([]);
+  });
+
+  test('names the refusals of a queue, with the way back unless the version is rolled back', () => {
+    const made = { ...main, refused: 412 };
+    const counts = '--node-requests has refused 412 requests for v2 with status 503, and had refused 0 for v1';
+    expect(describeRefusals({ versions: [made, kept], appFile }, made, old)).toEqual([
+      expect.stringMatching(new RegExp(`^${counts}\\. .* To go back, run limpet rollback$`)),
+    ]);
+    expect(describeRefusals({ versions: [kept], appFile }, made, old)).toEqual([counts]);
+    expect(describeRefusals({ versions: [main], appFile }, main, { ...old, refused: 3 })).toEqual([]);
   });
 
   test('names a canary with its share, and takes no kept version for one', () => {

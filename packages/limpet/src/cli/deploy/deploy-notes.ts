@@ -8,14 +8,14 @@ import { count } from '../output/units.ts';
 
 // What the end of a deploy tells the owner, besides its result.
 
-type NotedVersion = Pick<VersionStatus, 'name' | 'share' | 'keptUntilMs' | 'nodes' | 'requests' | 'errors'>;
+type NotedVersion = Pick<VersionStatus, 'name' | 'share' | 'keptUntilMs' | 'nodes' | 'requests' | 'errors' | 'refused'>;
 
 interface NotedStatus extends Pick<Status, 'appFile'> {
   readonly versions: readonly NotedVersion[];
 }
 
 /** The version that a deploy has replaced, as it was seen last. */
-export interface ReplacedVersion extends Pick<NotedVersion, 'name' | 'requests' | 'errors'> {
+export interface ReplacedVersion extends Pick<NotedVersion, 'name' | 'requests' | 'errors' | 'refused'> {
   readonly file: string | null;
   /** A push replaces it. */
   readonly isPushed: boolean;
@@ -36,6 +36,16 @@ export function describeFailures(status: NotedStatus, name: string, old: Replace
     `${errors} of ${count(requests, 'request')}`;
   return [
     `${name} has failed ${failed(main)}, and ${old.name} had failed ${failed(old)}. To go back, ${describeWayBack(status, old)}`,
+  ];
+}
+
+/** Refusals roll nothing back, although one route that hangs can take all places, so that the whole site gets 503. */
+export function describeRefusals(status: NotedStatus, made: NotedVersion, old: ReplacedVersion): readonly string[] {
+  if (made.refused === undefined) return [];
+  const counts = `--node-requests has refused ${count(made.refused, 'request')} for ${made.name} with status 503, and had refused ${old.refused ?? 0} for ${old.name}`;
+  if (status.versions[0]?.name !== made.name) return [counts];
+  return [
+    `${counts}. Refusals roll nothing back. Unless the site is overloaded, a slow or hanging route of ${made.name} may take all places. To go back, ${describeWayBack(status, old)}`,
   ];
 }
 
