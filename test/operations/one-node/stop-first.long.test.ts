@@ -13,7 +13,9 @@ describe('a deploy of a single node whose version fails', () => {
     const end = await site.use();
     site.mark('v2.fails');
     const { code, stderr } = await site.run('deploy');
-    expect(stderr).toMatch(/v2 was rolled back: \d+ of its last .*\. v1 starts again from .*a\/app\.cjs, as v2 did/);
+    expect(stderr).toMatch(
+      /v2 was rolled back: \d+ of its last .*\. Each new worker of v1 starts from .*a\/app\.cjs, as v2 did/,
+    );
     expect([code, await end(), site.journal]).toEqual([
       1,
       { lost: [], statuses: [200, 500] },

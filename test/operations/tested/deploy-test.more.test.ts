@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { fetchOnce } from '../../support/client.ts';
@@ -55,7 +55,31 @@ describe('limpet deploy --test', () => {
     const { code, stdout, stderr } = await limpet(cluster, 'deploy', writeShop('bad', { pay: 500 }), ...flags);
     expect([code, JSON.parse(stdout).error.message]).toEqual([1, expect.stringContaining('has exited with 3')]);
     expect(stderr).toMatch(/paid: false.*\| the checkout is broken/s);
+    expect(JSON.parse(stdout).error.message).toMatch(/BASE_URL got 1 request: 1 with status 500$/);
     expect(await stopUsers()).toEqual([before]);
+    expect(await operate(cluster, 'status')).toMatch(/v\d was not deployed: it has failed its test/);
+  });
+
+  test('says to restore the running file if that has failed, and warns of a second --test', async () => {
+    const { code, stderr } = await limpet(cluster, 'deploy', '--test', 'true', '--test=false');
+    expect(code).toBe(1);
+    expect(stderr).toContain('warning: only the last --test runs');
+    expect(stderr).toContain(`starts from ${(await cluster.status()).appFile}, as`);
+    expect(stderr).toContain('If you have overwritten its code, restore that');
+  });
+
+  test('deploys after a command that has sent no request, and warns of that', async () => {
+    const { code, stdout, stderr } = await limpet(cluster, 'deploy', writeShop('b'), '--over', '0s', '--test', 'true');
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/has passed its test \(.*\)\. BASE_URL got no request$/m);
+    expect(stderr).toMatch(/^warning: the test has sent no request to v\d/m);
+  });
+
+  test("gives the tested version its own folder in PWD, and not the supervisor's", async () => {
+    const file = writeShop('b');
+    const { client, end } = await beginTest(cluster, file, '--cwd', dirname(file));
+    expect((await client.get('/process')).json().pwd).toBe(dirname(file));
+    await end(1);
   });
 
   test('fails if the tested node dies, and ends the command', async () => {
@@ -102,6 +126,20 @@ describe('what a deploy says', () => {
     await waitUntil(() => said.includes('is not ready yet: --ready-path gets status 404'));
     const [[code]] = await Promise.all([once(deploy, 'exit'), operate(cluster, 'rollback')]);
     expect(code).toBe(1);
+  });
+
+  test.each([
+    ['moves the users', ['--over', '10m']],
+    ['keeps the old version', ['--over', '10m', '--keep-old', '10m']],
+  ])('says to restore the running file after the rollback of a deploy that %s', async (_, flags) => {
+    const deploy = limpet(cluster, 'deploy', ...flags);
+    await waitUntil(async () => {
+      const { rollout, ring } = await cluster.status();
+      return rollout !== null && ring.length === 4;
+    });
+    const advice = 'If you have overwritten its code, restore that';
+    expect(await operate(cluster, 'rollback')).toContain(advice);
+    expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining(advice) });
   });
 
   test('counts the failed requests, says how to go back, and names a canary that still gets users', async () => {

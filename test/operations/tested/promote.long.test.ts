@@ -49,7 +49,8 @@ describe('limpet canary promote', () => {
     await startCanary(cluster, join(link, 'app.mjs'));
     point(writeShop('c'));
     const stopUsers = await startUsers([cluster]);
-    await operate(cluster, 'canary', 'promote', 'v2', '--over', '0s', '--test', 'true');
+    const ownersTest = `curl -fsS $BASE_URL/ | grep '"code":"b"'`;
+    await operate(cluster, 'canary', 'promote', 'v2', '--over', '0s', '--test', ownersTest);
     expect(await stopUsers()).toEqual(['b']);
     expect((await fetchOnce(`${cluster.url}/process`)).json()).toMatchObject({ startInstance: '0', hasJob: true });
     point(release);

@@ -5,15 +5,22 @@ import session from 'express-session';
 import { claimJob } from 'limpet';
 import { WebSocketServer } from 'ws';
 
-export function serve(code, { pay = 200, health = 200, cookie = {}, extraPort } = {}) {
+export function serve(
+  code,
+  { pay = 200, health = 200, signInPage = 200, isPrivate = false, cookie = {}, extraPort } = {},
+) {
   const { env, pid } = process;
   const startInstance = env.NODE_APP_INSTANCE;
   const originOf = (req) => `${req.protocol}://${req.headers.host}`;
   const app = express();
   app.use(session({ secret: 'shop', resave: false, saveUninitialized: false, cookie }));
-  app.get('/', (req, res) => res.json({ code, user: req.session.user }));
+  app.get('/', ({ session: { user } }, res) =>
+    isPrivate && !user ? res.redirect('/sign-in') : res.json({ code, user }),
+  );
   app.get('/health', (_req, res) => res.sendStatus(health));
-  app.get('/sign-in', (_req, res) => res.send('<form method="post"><button>Sign in</button></form>'));
+  app.get('/sign-in', (_req, res) =>
+    res.status(signInPage).send('<form method="post"><button>Sign in</button></form>'),
+  );
   app.post('/sign-in', (req, res) => {
     if (req.headers.origin && req.headers.origin !== originOf(req)) return res.sendStatus(403);
     req.session.regenerate(() => {
@@ -32,6 +39,7 @@ export function serve(code, { pay = 200, health = 200, cookie = {}, extraPort } 
       version: env.LIMPET_APP_VERSION,
       node: env.LIMPET_NODE,
       colour: env.COLOUR,
+      pwd: env.PWD,
       startInstance,
       hasJob,
     });

@@ -30,7 +30,7 @@ const serverSteps = [
   'runuser -u shop -- tee /var/lib/shop/.ssh/authorized_keys <~/.ssh/authorized_keys',
   'git remote add production shop@shop.example:/var/lib/shop/repo.git',
   'git push production main',
-  "limpet service install --test 'curl -fsS $BASE_URL/'",
+  "limpet service install --test 'curl -fsSL $BASE_URL/'",
   'limpet rollback --previous',
   'mv /etc/systemd/system/shop.service ~/',
   'npx limpet service install app.mjs',

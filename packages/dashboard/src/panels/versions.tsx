@@ -61,7 +61,7 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
       )}
       {lastRecall !== null && (
         <p>
-          {lastRecall.version} was recalled ({lastRecall.why}).
+          {lastRecall.version} was {lastRecall.hasFailedTest ? 'not deployed' : 'recalled'} ({lastRecall.why}).
         </p>
       )}
     </section>

@@ -30,7 +30,7 @@ import { start } from './commands/start.ts';
 import { dashboard, status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
-import { openTestRunner } from './deploy/test-runner.ts';
+import { findSecondTest, openTestRunner } from './deploy/test-runner.ts';
 import { count } from './output/units.ts';
 import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
@@ -111,6 +111,8 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
     await import('@limpet/supervisor');
     becomeUser(target.account);
   }
+  const secondTest = findSecondTest(argv);
+  if (secondTest !== null) screen.err(`warning: ${secondTest}`);
   const placed = { ...target.call, testRunner };
   if (call.words.length < call.command.words[0] && call.command.wordName.startsWith('a node'))
     await refuseWithNodes(call.command, placed);

@@ -56,6 +56,7 @@ async function recall(call: Invocation, ask: Ask, [version = '']: readonly strin
     ...verdicts.recall(version),
     describe: ({ rollout }) =>
       rollout === null ? `stopping the nodes of ${version}` : `moving the users of ${version} back to ${rollout.to}`,
+    notes: ({ lastRecall }) => (lastRecall?.version === version && lastRecall.warning ? [lastRecall.warning] : []),
     done: `${version} is removed, and its users have moved back`,
   });
 }

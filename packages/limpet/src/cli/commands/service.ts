@@ -88,6 +88,9 @@ async function install(call: Invocation): Promise<void> {
   screen.out(`${plan.name} serves on ${urls.join(' and ') || plan.addresses[0]}, and starts at boot`);
   screen.raw(`  runs   ${file ?? 'its pools'} with ${node}, as the user ${account.name}`);
   if (plan.test !== undefined) screen.raw(`  tests  each push with: ${plan.test.command}`);
+  const formerTest = installed?.test?.command;
+  if (formerTest !== undefined && plan.test !== undefined && plan.test.command !== formerTest)
+    screen.raw(`  warning: this replaces the test ${formerTest}. To run both, join them with &&`);
   screen.raw(`  backup ${formatCommand(listBackupPaths(request))}`);
   for (const line of formatNextSteps(plan, settings, account)) screen.raw(line);
   // The install has just chosen the service's Node, so only Limpet can be behind.

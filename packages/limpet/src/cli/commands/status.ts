@@ -141,7 +141,9 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...(status.versions.length > 1 || status.exceptions > 0 ? ['', ...formatVersions(status)] : []),
     ...nodes.flatMap(formatReason),
     ...status.lastDeaths.slice(-1).map(({ node, at, how }) => `last failure: ${node} died ${ago(at)} (${how})`),
-    ...(lastRecall === null ? [] : [`${lastRecall.version} was rolled back: ${lastRecall.why}`]),
+    ...(lastRecall === null
+      ? []
+      : [`${lastRecall.version} was ${lastRecall.hasFailedTest ? 'not deployed' : 'rolled back'}: ${lastRecall.why}`]),
     ...refusals.map(({ at, reason }) => `a request was refused ${ago(at)}: ${reason}`),
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),

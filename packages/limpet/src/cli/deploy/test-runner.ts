@@ -39,6 +39,13 @@ export function readTestCommand(call: Invocation): TestCommand | undefined {
   return command === undefined ? undefined : { command, timeoutMs };
 }
 
+/** As with other flags, the last one wins. The owner may believe that both have passed. */
+export function findSecondTest(argv: readonly string[]): string | null {
+  const own = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
+  if (own.filter((word) => /^--test(?:=|$)/.test(word)).length < 2) return null;
+  return "only the last --test runs. To run several commands, join them: --test 'first && second'";
+}
+
 /** Returns the link to the runner; undefined without `--test`. */
 export function openTestRunner({ flags, environment }: Pick<Invocation, 'flags' | 'environment'>): Duplex | undefined {
   const [command] = flags.get('--test') ?? [];

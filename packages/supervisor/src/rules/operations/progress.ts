@@ -11,8 +11,8 @@ export interface OperationStatus {
   readonly next: readonly string[] | null;
   /** The rollout in progress, or null. */
   readonly rollout: RolloutStatus | null;
-  /** The last rollback since this supervisor began, or null. */
-  readonly lastRecall: { readonly version: string; readonly why: string; readonly warning?: string } | null;
+  /** The last rollback or failed test since this supervisor began, or null. */
+  readonly lastRecall: RecallStatus | null;
   /** The longest time for which the last deploy of a single node, or its rollback, has made requests wait; absent if it has not. */
   readonly deployWaitMs?: number;
   /** How far the trial of the last deploy has got; absent if none has passed. */
@@ -25,6 +25,14 @@ export interface OperationStatus {
   readonly abandonedRestart?: string;
   /** Every member has taken over its sessions. */
   readonly settled: boolean;
+}
+
+interface RecallStatus {
+  readonly version: string;
+  readonly why: string;
+  readonly warning?: string;
+  /** Present if the version was never deployed. */
+  readonly hasFailedTest?: true;
 }
 
 interface RolloutStatus {
@@ -69,6 +77,7 @@ export function describeOperations(state: OperationState, audience: Audience): O
       version: lastRecall.version,
       why: lastRecall.why[audience],
       ...(lastRecall.warning !== undefined && { warning: lastRecall.warning }),
+      ...(lastRecall.hasFailedTest && { hasFailedTest: true }),
     },
     ...(waitedMs !== null && { deployWaitMs: waitedMs }),
     ...(state.trialReport !== null && { deployTrial: state.trialReport }),

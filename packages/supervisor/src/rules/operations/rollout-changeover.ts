@@ -102,7 +102,7 @@ export function undoUnpublishedStep(step: OperationStep, view: View | null): voi
 
 /** The old version still has all users, so the way back is complete at once. */
 function reverseChangeover(step: OperationStep, { from, to }: ChangeoverRollout, why: Reason): void {
-  recordRecall(step, step.desired.versionNamed(to), why);
+  recordRecall(step, step.desired.versionNamed(to), step.desired.versionNamed(from), why);
   const course = { from: to, to: from, overMs: 0, sinceMs: null, part: 1 };
   beginRollout(step, { kind: 'changeover', ...course, isRollback: true });
   step.effects.push({ kind: 'welcome' });

@@ -109,7 +109,7 @@ export function rollBack(step: OperationStep, version: AppVersion, why: Reason, 
     step.effects.push({ kind: 'serve', nodes: restored.nodes });
   }
   changeShare(step, version, 0);
-  recordRecall(step, version, why, remedy);
+  recordRecall(step, version, desired.main, why, remedy);
   beginRollout(step, { kind: 'move', from: version.name, to: desired.main.name, overMs: 0, sinceMs: null, part: 0 });
   reportRecall(step, version.name, why);
 }

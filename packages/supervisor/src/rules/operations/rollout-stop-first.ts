@@ -98,8 +98,7 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
       if (state.isTrying) step.effects.push({ kind: 'end-trial' });
       state.isTrying = false;
       state.crashes = 0;
-      const startsAgain = effect.hasStarted || phaseOf(step, slotOf(step, to.name)) !== 'serving';
-      recordRecall(step, from, effect.why, startsAgain ? warnOfSameFile(step, from, to) : undefined);
+      recordRecall(step, from, to, effect.why);
       reportRecall(step, from.name, effect.why, to.name);
       return;
     }
@@ -184,13 +183,4 @@ function startTarget(step: OperationStep, from: AppVersion, to: AppVersion): voi
   publishPlacement(step);
   step.effects.push({ kind: 'welcome' });
   reportVersion(step, `${from.name} has ended, and ${to.name} starts on ${target.nodes.join(' ')}`);
-}
-
-/** A process loads the files that are there, so a version whose file was deployed again cannot come back as it was. */
-function warnOfSameFile(step: OperationStep, recalled: AppVersion, restored: AppVersion): string | undefined {
-  const file = step.facts.fileOf(restored);
-  if (file === null || file !== step.facts.fileOf(recalled)) return undefined;
-  const warning = `${restored.name} starts again from ${file}, as ${recalled.name} did. If you have overwritten its code, restore that and deploy again`;
-  warn(step, warning);
-  return warning;
 }

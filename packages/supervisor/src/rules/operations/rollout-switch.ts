@@ -150,7 +150,7 @@ export function switchBack(step: OperationStep, name: string, why: Reason): bool
   const nodes = [...newest.nodes, ...nextNodes(step, missing)];
   const ending = { ...broken, nodes: [], kept: { untilMs: step.facts.epochMs, versionSlots: [] } };
   endRollout(step);
-  recordRecall(step, broken, why);
+  recordRecall(step, broken, newest, why);
   stopKept(step, [{ ...restored, nodes }, ending, ...others.filter((one) => one !== newest)], broken.versionSlot);
   reportRecall(step, broken.name, why);
   return true;

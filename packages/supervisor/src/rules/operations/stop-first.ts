@@ -50,8 +50,8 @@ export type StopFirstEffect =
   | { readonly kind: 'served' }
   /** The cluster has several nodes by now, so the users move as in any such cluster. */
   | { readonly kind: 'move' }
-  /** The rollout has turned round. `hasStarted`: the version that is given up has had a node. */
-  | { readonly kind: 'back'; readonly why: Reason; readonly hasStarted: boolean }
+  /** The rollout has turned round. */
+  | { readonly kind: 'back'; readonly why: Reason }
   /** Forgets the source. */
   | { readonly kind: 'end' };
 
@@ -110,7 +110,7 @@ function turnRound(rollout: StopFirstRollout, why: Reason): StopFirstStep {
   const hasStarted = rollout.part === 1;
   const course = hasStarted ? ({ stage: 'stop', part: 0 } as const) : ({ stage: 'start', part: 1 } as const);
   const back = { ...rollout, ...course, from: rollout.to, to: rollout.from, sinceMs: null, isRollback: true };
-  return next(back, { kind: 'back', why, hasStarted });
+  return next(back, { kind: 'back', why });
 }
 
 const next = (rollout: StopFirstRollout, ...effects: StopFirstEffect[]): StopFirstStep => ({ rollout, effects });
