@@ -107,7 +107,7 @@ describe('with --domain', () => {
   test('the install orders nothing again, and serves HTTP/2 on IPv4 and IPv6', async () => {
     const mail = 'cd /etc/letsencrypt\nls -ln --full-time {live,archive}/mail.test renewal/mail.test.conf';
     const before = [await countOrders(host), await host.run(mail)];
-    const output = await install('app.mjs --nodes 2 --balancers 2 --session-sync 1s --domain Site.Test.');
+    const output = await install('app.mjs --nodes 2 --balancers 2 --writable uploads --domain Site.Test.');
     expect(output).toContain('site serves on https://site.test/, and starts at boot');
     expect(output).toContain('backup /etc/limpet/site.https /etc/limpet/site.service.json');
     expect([await countOrders(host), await host.run(mail)]).toEqual(before);
@@ -118,7 +118,8 @@ describe('with --domain', () => {
       );
     }
     await expectSession();
-    expect((await host.attempt(`curl -4 -fsS -H 'Host: other.test' https://site.test/secret`)).stdout).toBe('');
+    const foreign = `--connect-to ::${outside}: -H 'Host: other.test' -o /dev/null -w '%{http_code}'`;
+    expect(await host.run(`curl -sS ${foreign} https://site.test/secret`)).toBe('404');
     expect(await host.run('curl -fsS http://localhost:443/secret')).toBe('private');
   });
 
@@ -202,7 +203,7 @@ describe('with --domain', () => {
   test('a rollback to too old a Limpet is refused', async () => {
     const folder = '/var/lib/site/previous/node_modules/limpet';
     await host.run(
-      `runuser -u site -- sh -c 'rm -r ${folder}/* && tar -xzf /srv/0.9.0.tgz --strip-components 1 -C ${folder}'`,
+      `runuser -u site -- sh -c 'rm -r ${folder}/packages && tar -xzf /srv/0.9.0.tgz --strip-components 1 -C ${folder}'`,
     );
     expect(await site.refusal('limpet rollback --previous')).toContain("is too old for the service's --domain");
     expect(await host.run(`${curl} https://site.test/`)).toBe(`second ${++visits}`);
@@ -293,9 +294,11 @@ describe("a service with a certificate of the owner's", () => {
     const [units, visit] = ['systemctl cat own.service own.socket', `${curl} https://mail.test/`];
     const before = await host.run(units);
     expect(await host.run(visit)).toBe('visit 1');
+    const newer = '/srv/site/node_modules/.bin/limpet service install --domain mail.test';
+    expect(await own.refusal(newer)).toContain('the Limpet in /srv/own is too old for --domain');
     await own.run(`npm install /srv/shop/${tarballName}\nsystemctl restart own`);
     expect(await own.run('npx limpet service install')).toContain('own serves on [::]:443');
     expect([await host.run(units), await host.run(visit)]).toEqual([before, 'visit 2']);
-    expect(await host.run("curl -fsS -4 -H 'Host: other.test' https://mail.test/secret")).toBe('private');
+    expect(await host.run("curl -fsS -H 'Host: other.test' https://mail.test/secret")).toBe('private');
   });
 });

@@ -20,6 +20,12 @@ describe('the renewal of another certificate', () => {
     expect(warn(`${head}authenticator = ${way}\n`, '/srv/a')).toBe('');
   });
 
+  test('works if certbot stops the service for it', () => {
+    const stopping = `${head}authenticator = standalone\npre_hook = systemctl stop`;
+    expect(warn(`${stopping} shop.service\n`, null)).toBe('');
+    expect(warn(`${stopping} nginx\n`, null)).toContain('needs port 80');
+  });
+
   test('works if each name has the folder that is served', () => {
     const mapped = `${byWebroot}[[webroot_map]]\na.example = /srv/a/\n`;
     expect(warn(`${mapped}[acme_renewal_info]\nari_retry_after = 2030-01-01\n`, '/srv/a')).toBe('');

@@ -51,13 +51,14 @@ export function warnOfBlockedRenewals(
   webroot: string | null,
   renewals: readonly HttpRenewal[],
 ): readonly string[] {
-  return renewals
-    .filter(({ webroots }) => webroots.length === 0 || webroots.some((path) => resolve(path) !== webroot))
-    .map(({ certName, webroots: [own] }) => {
-      const folder = webroot ?? own ?? '/var/www/html';
-      const serve = `mkdir -p ${folder} && limpet service install --name ${name} --acme-webroot ${folder}`;
-      const renew = `certbot renew --cert-name ${certName} --force-renewal --webroot -w ${folder}`;
-      const steps = webroot !== null ? renew : own === undefined ? `${serve} && ${renew}` : serve;
-      return `warning: the renewal of the certificate ${certName} needs port 80, which ${name} has. If nothing uses it, run certbot delete --cert-name ${certName}. Otherwise run: ${steps}`;
-    });
+  const stopsService = new RegExp(`\\bstop .*\\b${name}\\b`);
+  const isBlocked = ({ webroots, preHook }: HttpRenewal): boolean =>
+    webroots.length === 0 ? !stopsService.test(preHook) : webroots.some((path) => resolve(path) !== webroot);
+  return renewals.filter(isBlocked).map(({ certName, webroots: [own] }) => {
+    const folder = webroot ?? own ?? '/var/www/html';
+    const serve = `mkdir -p ${folder} && limpet service install --name ${name} --acme-webroot ${folder}`;
+    const renew = `certbot renew --cert-name ${certName} --force-renewal --webroot -w ${folder}`;
+    const steps = webroot !== null ? renew : own === undefined ? `${serve} && ${renew}` : serve;
+    return `warning: the renewal of the certificate ${certName} needs port 80, which ${name} has. If nothing uses it, run certbot delete --cert-name ${certName}. Otherwise run: ${steps}`;
+  });
 }

@@ -64,6 +64,8 @@ export interface HttpRenewal {
   readonly certName: string;
   /** Empty if certbot listens itself, or has a plugin for nginx or Apache. */
   readonly webroots: readonly string[];
+  /** The command that runs before the renewal, or nothing. */
+  readonly preHook: string;
 }
 
 /** Null for a certificate whose renewal is turned off, or does not need port 80. */
@@ -74,7 +76,8 @@ export function parseHttpRenewal(certName: string, settings: string): HttpRenewa
   if (way === '' || usesDns || /^false$/i.test(setting('autorenew'))) return null;
   const mapped = [...(settings.split('[[webroot_map]]')[1]?.split(/^\[/m)[0] ?? '').matchAll(/= *(.+)/g)];
   const paths = mapped.length > 0 ? mapped.map(([, path = '']) => path) : setting('webroot_path').split(',');
-  return { certName, webroots: way === 'webroot' ? paths.map((path) => path.trim()).filter(Boolean) : [] };
+  const webroots = way === 'webroot' ? paths.map((path) => path.trim()).filter(Boolean) : [];
+  return { certName, webroots, preHook: setting('pre_hook') };
 }
 
 /** The machine's certificates that are renewed through port 80. */
