@@ -27,6 +27,7 @@ function blocksOf(heading: string): readonly string[] {
 }
 
 const [startService = ''] = blocksOf('1. Start the service');
+const startBehindProxy = startService.replace('--domain shop.localhost', '--trust-proxy loopback');
 const [tryRenewal = ''] = blocksOf('2. Try the renewal');
 const [startCaddy = ''] = blocksOf('A proxy in front');
 const [leaveCaddy = '', backToCaddy = ''] = blocksOf('Change over');
@@ -53,7 +54,32 @@ test('the tests take every command that is listed for them, and four lead to HTT
   expect(startService.split(/\n|&&/).flatMap(splitCommands)).toHaveLength(4);
 });
 
-describe('a new machine', () => {
+describe('a new machine with --domain', () => {
+  const host = new TestHost();
+  beforeAll(() => host.boot().then(() => host.writeShop('/srv/shop')), setupMs);
+  afterAll(() => host.remove(), setupMs);
+
+  test('serves with HTTPS, can renew, and keeps a session over a kill and a restart', async () => {
+    const [installCertbot = '', ...others] = startService.split('\n');
+    await host.run(installCertbot);
+    await startAuthority(host);
+    const installed = await host.run([acceptTerms, ...others].join('\n'));
+    expect(installed).toContain(`shop serves on ${site}`);
+    expect(installed).not.toContain('warning');
+    expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
+    expect(await host.run(`${tryRenewal} 2>&1`)).toContain('all simulated renewals succeeded');
+    expect((await host.run(check)).match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
+  });
+
+  test('fails no request during a reload, and keeps the session over a change of flags and a reboot', async () => {
+    await host.underLoad(site, () => host.run(reload));
+    expect(await host.run(changeFlag)).toContain(`shop serves on ${site}`);
+    await host.reboot();
+    expect(await visit(host)).toBe('visit 4');
+  });
+});
+
+describe('a new machine with Caddy', () => {
   const host = new TestHost();
   beforeAll(() => host.boot().then(() => host.writeShop('/srv/shop')), setupMs);
   afterAll(() => host.remove(), setupMs);
@@ -77,14 +103,11 @@ describe('a new machine', () => {
   const push = (flags = ''): Promise<string> => inWork(`git push ${flags} production main 2>&1`);
 
   test('serves with TLS, and keeps a session over a kill and a restart', async () => {
-    const [installCertbot = '', ...others] = startService.split('\n');
-    await host.run(installCertbot);
-    await startAuthority(host);
-    const installed = await host.run([acceptTerms, ...others].join('\n'));
-    expect(installed).toContain(`shop serves on ${site}`);
-    expect(installed).not.toContain('warning');
+    expect(await host.run(startBehindProxy)).toContain('shop serves on 127.0.0.1:8080');
     expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
-    expect(await host.run(`${tryRenewal} 2>&1`)).toContain('all simulated renewals succeeded');
+    await host.run(startCaddy);
+    await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
+    await host.until(`curl -fsS ${site}healthz`);
     await expectOwnFiles('installed');
     const output = await host.run(check);
     expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
@@ -208,7 +231,7 @@ describe('a service of 0.9.0, behind Caddy', () => {
   afterAll(() => host.remove(), setupMs);
 
   test('keeps its units and its sessions over an upgrade, and fails no request during ten restarts', async () => {
-    const install = startService.split('\n').at(-1)?.replace('--domain shop.localhost', '--trust-proxy loopback');
+    const install = startBehindProxy.split('\n').at(-1);
     await host.run(`npm install ../0.9.0.tgz express express-session\n${install}\n${startCaddy}`);
     await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
     await host.until(`curl -fsS ${site}healthz`);
