@@ -15,9 +15,10 @@ import { benchQuiet } from './bench/idle/quiet.mjs';
 import { benchProxies } from './bench/proxies/proxies.mjs';
 import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
+import { benchPage } from './bench/site/page.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
 import { benchRestart } from './bench/stacks/restart.mjs';
-import { benchLayers, benchPage, benchSizes, benchStack, benchWrite } from './bench/stacks/stack.mjs';
+import { benchLayers, benchSizes, benchStack, benchWrite } from './bench/stacks/stack.mjs';
 import { benchSteps } from './bench/stacks/steps.mjs';
 
 /** A benchmark stays only while a page or a test cites its figures. */

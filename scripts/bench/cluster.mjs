@@ -73,8 +73,9 @@ export async function startCluster(env = {}, flags = [], folder = null, file = a
   return { url, pid: supervisor.pid, command, status, whole: () => cluster.settled(), stop };
 }
 
-/** One exchange; resolves with the status, the first and all lines of Set-Cookie, and the body. */
+/** One exchange; resolves with the status, the first and all lines of Set-Cookie, and the body. `agent` may be a `BrowserAgent`. */
 export function exchange(target, { method = 'GET', cookie, agent, headers, signal }) {
+  if (agent?.exchange) return agent.exchange(target, { method, cookie });
   return new Promise((resolve, reject) => {
     const outgoing = request(
       target,

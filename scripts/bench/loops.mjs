@@ -40,3 +40,10 @@ export function copyOtherBuilds(file) {
 /** Whether SIDES selects this side. A side that BEFORE or WITHOUT has added is always measured. */
 export const isSelected = (name) =>
   /^(Limpet in|without) /.test(name) || (process.env.SIDES?.split(',').includes(name) ?? true);
+
+/** The keys that the variable names. */
+export function pick(table, variable, byDefault = Object.keys(table)) {
+  const names = process.env[variable]?.split(',') ?? byDefault;
+  if (names.every((name) => name in table)) return names;
+  throw new Error(`${variable} takes ${Object.keys(table).join(', ')}`);
+}

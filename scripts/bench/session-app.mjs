@@ -77,7 +77,7 @@ function respondPlain(req, res) {
   else withSession(req, res, respond);
 }
 
-/** What an ordinary page does: one query of 20 rows by an index, and a template that escapes their text. */
+/** What an ordinary page does: one query of 60 rows by an index, and a template that escapes their text. That gives 10 KB, times PAGE_COPIES. */
 async function makePage() {
   const [{ DatabaseSync }, { default: ejs }] = await Promise.all([import('node:sqlite'), import('ejs')]);
   const database = new DatabaseSync(':memory:');
@@ -85,12 +85,16 @@ async function makePage() {
     WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 10000)
     INSERT INTO products SELECT n, n % 100, 'Product ' || n, 'Light & strong, in size ' || hex(randomblob(24)), abs(random() % 10000) FROM numbers;
     CREATE INDEX by_shelf ON products (shelf)`);
-  const cheapest = database.prepare('SELECT * FROM products WHERE shelf = ? ORDER BY cents LIMIT 20');
+  const cheapest = database.prepare('SELECT * FROM products WHERE shelf = ? ORDER BY cents LIMIT 60');
   const render =
     ejs.compile(`<!doctype html><title>Shop</title><script type="application/json">{"count":<%= count %>}</script><ul>
     <% for (const one of products) { %><li><a href="/products/<%= one.id %>"><%= one.name %></a><p><%= one.about %></p><b><%= (one.cents / 100).toFixed(2) %></b></li>
     <% } %></ul>`);
-  return (req, res) => res.send(render({ count: count(req), products: cheapest.all(Math.floor(Math.random() * 100)) }));
+  const copies = Number(process.env.PAGE_COPIES ?? 1);
+  return (req, res) => {
+    const products = cheapest.all(Math.floor(Math.random() * 100));
+    res.send(render({ count: count(req), products }).repeat(copies));
+  };
 }
 
 /** Stores the sessions of users who never come back. */

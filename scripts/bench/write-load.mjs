@@ -19,8 +19,8 @@ export const loadText = `${users} users, ${rounds} rounds of ${perRound} request
 export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
 /** One request in `writeEvery` writes, and so does each user's first. Every response is checked. */
-export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1 }, userCount = users) {
-  const agent = new Agent({ keepAlive: true, maxSockets: 64 });
+export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1, agent: own }, userCount = users) {
+  const agent = own ?? new Agent({ keepAlive: true, maxSockets: 64 });
   const target = new URL(url);
   const all = Array.from({ length: userCount }, () => ({ cookies: new Map(), count: 0, isBusy: false }));
   let next = 0;
@@ -42,13 +42,13 @@ export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1
     if (!text.includes(`{"count":${user.count}}`))
       throw new Error(`expected count ${user.count}, got ${status} ${text}`);
   };
-  const run = async (count, atOnce = connections, writeEvery = usualEvery) => {
+  const run = async (count, atOnce = connections, writeEvery = usualEvery, perPage = 1) => {
     let left = count;
     const loop = async () => {
-      while (left-- > 0) await click(writeEvery);
+      while (left-- > 0) await click(writeEvery, perPage);
     };
     await Promise.all(Array.from({ length: atOnce }, loop));
-    return count;
+    return count * perPage;
   };
   /** Sends `rate` pages a second, each when it is due, by up to 32 loops. */
   const runAt = async (rate, ms, writeEvery, perPage = 1) => {

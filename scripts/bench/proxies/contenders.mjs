@@ -14,8 +14,8 @@ import { exchange, startCluster } from '../cluster.mjs';
 
 const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));
 const backend = fileAt('backend.mjs');
-const cert = fileAt('../../../test/fixtures/tls/one.cert.pem');
-const key = fileAt('../../../test/fixtures/tls/one.key.pem');
+export const cert = fileAt('../../../test/fixtures/tls/one.cert.pem');
+export const key = fileAt('../../../test/fixtures/tls/one.key.pem');
 export const tlsFlags = ['--tls-cert', cert, '--tls-key', key];
 
 const message = (child) =>
@@ -65,15 +65,24 @@ const webSocketLocation = `location = /socket {
   proxy_pass http://nodes; proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
 }`;
 
+/** Gives a file of nginx what Debian's has on a server, which is a process for each core and an access log, and adds HTTP/2. */
+export const asSiteServer = (file) =>
+  file
+    .replace('worker_processes 1', 'worker_processes auto')
+    .replace('access_log off', 'access_log access.log')
+    .replace(/(listen \S+ ssl);/, '$1 http2;');
+
 /** `perServer`: the parameters of each `server`. */
 const nginxConfiguration = (port, backends, tls, settings = {}) => {
-  const { isSticky = true, keepAlive = true, perServer = '' } = settings;
+  const { isSticky = true, keepAlive = true, perServer = '', isSite = false } = settings;
   const { balance = isSticky ? 'hash $cookie_jsessionid consistent' : '' } = settings;
   const servers = backends.map((one) => `server ${placeOf(one, 'unix:')} ${perServer};`).join(' ');
   const kept = keepAlive ? `keepalive ${keptOpen}; keepalive_requests 1000000000;` : '';
   const upstreams = `upstream nodes { ${balance && `${balance};`} ${servers} ${kept} }`;
   const file = nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
-  return file.replace('location / {', (pages) => `${webSocketLocation} ${pages}`);
+  // nginx before 1.23.4 offers no TLS 1.3 by itself.
+  const whole = file.replace('location / {', (pages) => `ssl_protocols TLSv1.3; ${webSocketLocation} ${pages}`);
+  return isSite ? asSiteServer(whole) : whole;
 };
 
 /** `lines`: further settings of the backend. */

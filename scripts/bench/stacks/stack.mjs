@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, residentMb } from '../cluster.mjs';
+import { pick } from '../loops.mjs';
 import { limitFlags, peerSettings } from '../settings.mjs';
 import { createLoad } from '../write-load.mjs';
 import {
@@ -204,16 +205,6 @@ export function benchWrite() {
   return compare({ ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), ...peerRows(env) }, writes);
 }
 
-/** An app with an ordinary page: an SQLite query and a template. It needs Node 22.13 or later. */
-export const benchPage = () =>
-  compare(
-    {
-      ...limpetRows('unchanged app', { APP: 'page', SESSIONS: 'memory' }),
-      ...peerRows({ APP: 'page' }),
-    },
-    mixed,
-  );
-
 /**
  * Sessions with a cart that each click sums up. SIZES, SIDES and CASES pick among the sizes, the sides and the loads.
  * UNUSED=1 leaves the cart alone.
@@ -247,13 +238,6 @@ export async function benchSizes() {
       for (const name of pick(cases, 'CASES')) await cases[name]();
     }
   }
-}
-
-/** The keys that the variable names. */
-function pick(table, variable, byDefault = Object.keys(table)) {
-  const names = process.env[variable]?.split(',') ?? byDefault;
-  if (names.every((name) => name in table)) return names;
-  throw new Error(`${variable} takes ${Object.keys(table).join(', ')}`);
 }
 
 /** What each layer adds: the balancer, the worker's wrapping of the app, and the adopted store. */

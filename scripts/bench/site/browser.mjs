@@ -1,0 +1,79 @@
+// Requests as a browser sends them: a visit opens a connection with TLS 1.3 and HTTP/2, makes ten requests on it, and closes it.
+import { connect } from 'node:http2';
+import { createSecureContext } from 'node:tls';
+
+export const requestsPerVisit = 10;
+
+/** The client offers one cipher and one key exchange, so that every side agrees on the same. No handshake is resumed. */
+const secureContext = createSecureContext({
+  ca: [],
+  minVersion: 'TLSv1.3',
+  ciphers: 'TLS_AES_128_GCM_SHA256',
+  ecdhCurve: 'X25519',
+});
+
+/** The name in the certificate of the tests. */
+export const siteName = 'one.example';
+
+/** Those of Chromium for a link within a site. */
+const fields = {
+  ':authority': siteName,
+  'sec-ch-ua': '"Chromium";v="140", "Not=A?Brand";v="24"',
+  'sec-ch-ua-mobile': '?0',
+  'sec-ch-ua-platform': '"Linux"',
+  'upgrade-insecure-requests': '1',
+  'user-agent': 'Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36',
+  accept:
+    'text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,image/apng,*/*;q=0.8,application/signed-exchange;v=b3;q=0.7',
+  'sec-fetch-site': 'same-origin',
+  'sec-fetch-mode': 'navigate',
+  'sec-fetch-user': '?1',
+  'sec-fetch-dest': 'document',
+  referer: `https://${siteName}/`,
+  'accept-encoding': 'gzip, deflate, br, zstd',
+  'accept-language': 'en-US,en;q=0.9',
+  priority: 'u=0, i',
+};
+
+function openVisit(origin) {
+  const settings = { initialWindowSize: 6 * 2 ** 20, headerTableSize: 65_536, enablePush: false };
+  const session = connect(origin, { secureContext, servername: siteName, rejectUnauthorized: false, settings });
+  session.on('error', () => {}).once('connect', () => session.setLocalWindowSize(15 * 2 ** 20));
+  return { session, begun: 0, running: 0 };
+}
+
+/** Stands in for an `Agent` in `exchange`. Each cookie is a user with a connection of their own. */
+export class BrowserAgent {
+  #visits = new Map();
+
+  /** The result has only the first piece of the body, which has the app's counter. */
+  exchange({ origin, pathname }, { method, cookie }) {
+    const known = this.#visits.get(cookie);
+    const visit = known === undefined || known.session.closed || known.session.destroyed ? openVisit(origin) : known;
+    const isLast = !cookie || ++visit.begun === requestsPerVisit;
+    if (isLast) this.#visits.delete(cookie);
+    else this.#visits.set(cookie, visit);
+    visit.isOver = isLast;
+    visit.running += 1;
+    const own = { ':method': method, ':path': pathname, ...(method === 'POST' && { 'content-length': 0 }) };
+    const stream = visit.session.request({ ...own, ...fields, ...(cookie && { cookie }) }, { endStream: true });
+    return new Promise((resolve, reject) => {
+      let [head, text] = [{}, null];
+      stream.on('response', (received) => {
+        head = received;
+      });
+      stream.on('data', (piece) => {
+        text ??= piece.toString('latin1', 0, 1_000);
+      });
+      stream.on('error', reject).on('close', () => {
+        if (--visit.running === 0 && visit.isOver) visit.session.close();
+        const sets = head['set-cookie'] ?? [];
+        resolve({ status: head[':status'], set: sets[0], sets, text: text ?? '' });
+      });
+    });
+  }
+
+  destroy() {
+    for (const { session } of this.#visits.values()) session.destroy();
+  }
+}

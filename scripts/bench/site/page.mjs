@@ -1,0 +1,132 @@
+// The CPU time of an ordinary page on a site with HTTPS, at full load and at a third of it. It needs Node 22.13 or later.
+// CASES and SIDES choose, and BEFORE=<built clones, with commas> adds those versions of Limpet. Name this clone there to see the noise.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { cpuOf, percentile, pssMb, residentMb } from '../cluster.mjs';
+import { copyOtherBuilds, isSelected, pick } from '../loops.mjs';
+import { peerSettings } from '../settings.mjs';
+import { appFile, startLimpet, startPeer } from '../stacks/setups.mjs';
+import { createLoad } from '../write-load.mjs';
+import { BrowserAgent, requestsPerVisit } from './browser.mjs';
+import { siteFlags, startBehind } from './sides.mjs';
+
+const [users, visitsAtOnce, writeEvery] = [1_000, 32, 10];
+const rounds = Number(process.env.ROUNDS ?? 7);
+/** A round gives each side this many turns, so that a slow moment of the machine meets all sides. */
+const turnsPerRound = 3;
+const warmUpTurns = Number(process.env.WARM_UP ?? 15);
+const peer = 'peer';
+
+/** `visits`: of one turn. `plain` has HTTP/1.1 without TLS on kept connections, one balancer and no access log. */
+const cases = {
+  usual: { about: 'pages of 10 KB', copies: 1, visits: 100 },
+  large: { about: 'pages of 200 KB', copies: 20, visits: 32 },
+  plain: { about: 'pages of 10 KB over plain HTTP', copies: 1, visits: 100, isPlain: true },
+};
+
+function listSides({ copies, isPlain }) {
+  const page = { APP: 'page', PAGE_COPIES: String(copies) };
+  const env = { ...page, SESSIONS: 'memory' };
+  const limpets = [['Limpet', null], ...copyOtherBuilds(appFile)].flatMap(([name, build]) => [
+    [name, () => startLimpet(env, { build, flags: isPlain ? [] : siteFlags(build) })],
+    ...(isPlain ? [] : ['nginx', 'Caddy'])
+      .filter((proxy) => isSelected(proxy))
+      .map((proxy) => [`${proxy} before ${name}`, () => startBehind(proxy, env, { build })]),
+  ]);
+  const settings = { ...peerSettings()['nginx+keepalive'], isSite: !isPlain };
+  return [
+    ...limpets.filter(([name]) => name.includes(' before ') || isSelected('Limpet')),
+    [peer, () => startPeer(settings, { env: page, tls: !isPlain })],
+  ];
+}
+
+const sum = (values) => values.reduce((all, value) => all + value, 0);
+const shuffle = (values) =>
+  values
+    .map((value) => [Math.random(), value])
+    .sort(([one], [other]) => one - other)
+    .map(([, value]) => value);
+
+/** Each turn has another order: a side may still collect garbage in the next one's turn. */
+async function takeTurns(sides, turns, visit) {
+  for (let turn = 0; turn < turns; turn += 1) for (const side of shuffle(sides)) await visit(side);
+}
+
+/** For each side, the costs of a request in each round. What a side does between its turns counts too. */
+async function measureRounds(sides, runRound) {
+  const spent = ({ workers, front, others }) => [workers, front, others].map((pids) => sum(pids.map(cpuOf)));
+  const results = new Map(sides.map(({ name }) => [name, []]));
+  for (let round = 0; round < rounds; round += 1) {
+    const before = sides.map(spent);
+    const requests = await runRound();
+    await sleep(150);
+    for (const [at, side] of sides.entries()) {
+      const [workers, front, others] = spent(side).map((us, part) => (us - before[at][part]) / requests);
+      const [rss, pss] = [residentMb, pssMb].map((read) => sum(side.front.map(read)));
+      results.get(side.name).push({ workers, front, others, all: workers + front + others, rss, pss });
+    }
+  }
+  return results;
+}
+
+async function measure(sides, { about, visits }) {
+  const runFull = ({ load }) => load.run(visits, visitsAtOnce, writeEvery, requestsPerVisit);
+  await takeTurns(sides, 1, ({ load }) => load.run(users, visitsAtOnce));
+  await takeTurns(sides, warmUpTurns, runFull);
+  const perRound = turnsPerRound * visits * requestsPerVisit;
+  const peerTurnsMs = [];
+  const runTimed = async (side) => {
+    const beganMs = performance.now();
+    await runFull(side);
+    if (side.name === peer) peerTurnsMs.push(performance.now() - beganMs);
+  };
+  const full = await measureRounds(sides, () => takeTurns(sides, turnsPerRound, runTimed).then(() => perRound));
+  print(`${about}, full load`, full);
+  if (process.env.FULL_ONLY) return;
+  const turnMs = percentile(peerTurnsMs, 0.5);
+  const rate = Math.round((1_000 * visits) / turnMs / 3);
+  const seconds = Math.ceil(turnMs / 1_000);
+  const runThird = ({ load }) => load.runAt(rate, 1_000 * seconds, writeEvery, requestsPerVisit);
+  const perLightRound = turnsPerRound * rate * seconds * requestsPerVisit;
+  const third = await measureRounds(sides, () => takeTurns(sides, turnsPerRound, runThird).then(() => perLightRound));
+  print(`${about}, ${rate * requestsPerVisit} requests a second, a third of the peer's full load`, third);
+}
+
+function print(title, results) {
+  const rows = [...results].map(([name, all]) => {
+    const valuesOf = (field) => all.map((round) => round[field]);
+    const ratios = all.map((round, at) => round.all / results.get(peer)[at].all);
+    const [median, least, most] = [0.5, 1e-9, 1].map((share) => percentile(ratios, share).toFixed(2));
+    return [
+      name,
+      ...['workers', 'front', 'others', 'all'].map((field) => `${percentile(valuesOf(field), 0.5).toFixed(0)} µs`),
+      ...['rss', 'pss'].map((field) => `${percentile(valuesOf(field), 1).toFixed(0)} MB`),
+      `  ${median} (${least} to ${most})`,
+    ];
+  });
+  console.log(`\n${title}: Node ${process.version}, medians of ${rounds} rounds, and the largest memory`);
+  const head = ['', 'workers', 'in front', 'others', 'all', 'front, RSS', 'front, Pss', '× the peer'];
+  for (const [name, ...cells] of [head, ...rows])
+    console.log(`  ${name.padEnd(44)}${cells.map((text) => text.padStart(12)).join('')}`);
+}
+
+export async function benchPage() {
+  for (const one of pick(cases, 'CASES').map((name) => cases[name])) {
+    const sides = [];
+    try {
+      for (const [name, start] of shuffle(listSides(one))) {
+        const setup = await start();
+        const agent = one.isPlain ? undefined : new BrowserAgent();
+        sides.push({ name, ...setup, load: createLoad({ url: setup.url, agent }, users) });
+      }
+      await measure(
+        sides.sort((a, b) => a.name.localeCompare(b.name)),
+        one,
+      );
+    } finally {
+      for (const { load, stop } of sides) {
+        load.close();
+        await stop();
+      }
+    }
+  }
+}
