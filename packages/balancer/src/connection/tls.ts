@@ -49,7 +49,8 @@ export class Tls {
       ...this.#optionsOf(this.#certificates.first),
       handshakeTimeout: handshakeMs,
       ALPNProtocols: this.#protocols,
-      SNICallback: (name, done) => done(null, this.#contextFor(name)),
+      // The callback interrupts each handshake.
+      ...(this.#files.length > 1 && { SNICallback: (name, done) => done(null, this.#contextFor(name)) }),
     };
   }
 

@@ -16,6 +16,7 @@ import { ConnectionCache, ProxyRequest } from '../proxy/request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import { ownRouteOf, routeRequest } from '../proxy/route-request.ts';
 import type { BalancerSettings } from '../state/cluster-state.ts';
+import { loggedOf } from '../telemetry/access-log.ts';
 import { type PlainHead, RequestReader, ResponseWriter } from './messages.ts';
 
 /** A request that is incomplete after this time goes to the careful lane, which has the timeouts for slow clients. */
@@ -333,7 +334,7 @@ class ClientConnection {
     const nowMs = end.kind === 'buffered' ? response.sinceMs : performance.now();
     traffic.record('fast', response, request, this.#beganMs);
     if (accessLog.wants(response.status))
-      accessLog.write(this.#reader.rawHeadOf(plain.received.text), 'fast', response, request, nowMs - this.#beganMs);
+      accessLog.write(loggedOf(plain.head), 'fast', response, request, nowMs - this.#beganMs);
     if (!response.isWritten) response.cut();
     const { isLast } = response;
     if (isLast) this.#afterSent = plain.head.isLast && plain.bodyBytes === 0 ? 'close' : 'linger';

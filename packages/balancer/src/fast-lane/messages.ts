@@ -14,16 +14,7 @@ import { resetConnection } from '../connection/closing.ts';
 import { runGuarded } from '../connection/exceptions.ts';
 import { isHost } from '../http/addresses.ts';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
-import {
-  describeClient,
-  formatVia,
-  forwardedHostOf,
-  forwardedLines,
-  isLoop,
-  isMisdirected,
-  isRelayed,
-  type RemotePeer,
-} from '../http/forwarded.ts';
+import { formatVia, isLoop, isMisdirected, isRelayed, type RemotePeer, readForwarding } from '../http/forwarded.ts';
 import {
   addToRuns,
   expectText,
@@ -104,7 +95,7 @@ export class RequestReader {
   }
 
   /** The text of a plain head as Node's parser would report it. */
-  rawHeadOf(text: string): RawHead {
+  #rawHeadOf(text: string): RawHead {
     const [method = '', url = ''] = text.split(' ', 2);
     const rawHeaders = splitLines(text.slice(text.indexOf('\n') + 1, -2));
     const { address, port, isSecure } = this.#peer;
@@ -123,7 +114,7 @@ export class RequestReader {
     const { headBytes, targetBytes } = options.clientLimits;
     const head =
       fields === null || received.length > headBytes || path.length > targetBytes
-        ? buildRequestHead(this.rawHeadOf(received.text), options)
+        ? buildRequestHead(this.#rawHeadOf(received.text), options)
         : new ScannedHead(method, path, fields);
     return head.kind === 'head' ? { head, received, bodyBytes } : 'careful';
   }
@@ -248,20 +239,20 @@ function addLines(
   peer: RemotePeer,
   options: HeadOptions,
 ): AddedLines | null {
-  const { trust, pseudonym } = options;
-  const sent = HeaderLines.ofList(claims.flatMap(({ text }) => splitLines(text)));
+  const list: string[] = [];
+  for (const { text } of claims) list.push(...splitLines(text));
+  const sent = HeaderLines.ofList(list);
   const via = sent.all('via');
-  if (!isHost(host) || isLoop(via, pseudonym) || isMisdirected(host, peer.address, options)) return null;
+  if (!isHost(host) || isLoop(via, options.pseudonym) || isMisdirected(host, peer.address, options)) return null;
   const claimed = {
     for: sent.all('x-forwarded-for'),
     proto: sent.all('x-forwarded-proto'),
     host: sent.all('x-forwarded-host'),
   };
-  const forwarded = formatLines(forwardedLines(peer, host, claimed, options));
+  const forwarding = readForwarding(peer, host, claimed, options);
   // Joined, so that it is one piece of memory for all the requests that use it.
-  const text = ['Via: ', formatVia(via, '1.1', pseudonym), '\r\n', forwarded].join('');
-  const forwardedHost = forwardedHostOf(host, claimed, trust(peer.address));
-  return { host, forwardedHost, text, client: describeClient(peer, claimed, options) };
+  const text = ['Via: ', formatVia(via, '1.1', options.pseudonym), '\r\n', formatLines(forwarding.lines)].join('');
+  return { host, forwardedHost: forwarding.host, text, client: forwarding.client };
 }
 
 const noUpgrade: readonly string[] = [];

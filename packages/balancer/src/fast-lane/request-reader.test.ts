@@ -9,6 +9,12 @@ const connect = () => new RequestReader({ address: '192.0.2.1', isSecure: false 
 const read = (text: string, reader = connect(), end = text.length) =>
   reader.read(Buffer.from(text, 'latin1'), end, options);
 
+function headOf(text: string): RequestHead {
+  const plain = read(text);
+  if (typeof plain === 'string') throw new Error(`no head, but ${plain}`);
+  return plain.head;
+}
+
 describe('a request in the fast lane', () => {
   test('reads method, target, fields and body length, and leaves the bytes that follow', () => {
     const text = 'POST /a?b=%2e HTTP/1.1\r\nHost: a\r\nX-A:  1 2 \r\ncontent-length: 3\r\n\r\n';
@@ -17,7 +23,27 @@ describe('a request in the fast lane', () => {
       received: { text },
       bodyBytes: 3,
     });
-    expect(connect().rawHeadOf(text).rawHeaders).toEqual(['Host', 'a', 'X-A', '1 2', 'content-length', '3']);
+    expect(headOf(text).lines.first('x-a')).toBe('1 2');
+  });
+
+  test.each([
+    [
+      'Host: a',
+      'Referer: /from',
+      'X-Forwarded-For: 192.0.2.9',
+      'User-Agent: one',
+      'user-agent: two',
+      'X-Request-Id: 7',
+    ],
+    ['X-Request-Id:7 ', 'Referer: /from', 'User-Agent: one', 'Host: a'],
+  ])('gives the access log its client and the first of each logged line: %s', (...lines) => {
+    expect(loggedOf(headOf(`GET /a?b HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`))).toEqual({
+      method: 'GET',
+      url: '/a?b',
+      httpVersion: '1.1',
+      address: '192.0.2.1',
+      rawHeaders: ['referer', '/from', 'user-agent', 'one', 'x-request-id', '7'],
+    });
   });
 
   test('understands a single Connection line with close or keep-alive', () => {

@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { createTrustedProxies, parseForwardedAddress, plainAddress } from './addresses.ts';
-import { forwardedLines } from './forwarded.ts';
+import { readForwarding } from './forwarded.ts';
 
 describe('trust', () => {
   const rows: readonly [entries: readonly string[], trusted: readonly string[], others: readonly string[]][] = [
@@ -87,13 +87,13 @@ describe('what the worker gets', () => {
     ['no host', { host: ['a b'] }, '10.0.0.9 http a.example'],
   ];
   const spell = (claimed: (typeof rows)[number][1], isTrusted: boolean): string =>
-    forwardedLines(
+    readForwarding(
       { address: '10.0.0.9', isSecure: false },
       'a.example',
       { ...nothing, ...claimed },
       { trust: () => isTrusted },
     )
-      .filter((_, at) => at % 2 === 1)
+      .lines.filter((_, at) => at % 2 === 1)
       .join(' ');
   for (const [what, claimed, lines] of rows) {
     test(`turns ${what} from a trusted proxy into ${lines}`, () => expect(spell(claimed, true)).toBe(lines));

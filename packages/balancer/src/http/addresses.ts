@@ -88,6 +88,7 @@ export function plainAddress(address = ''): string {
  * in brackets.
  */
 export function parseForwardedAddress(element: string): string | null {
+  if (isIPv4(element)) return element;
   const bracketed = /^\[([0-9A-Fa-f:.]+)\](?::[0-9]{1,5})?$/.exec(element)?.[1];
   if (bracketed !== undefined) return isIPv6(bracketed) ? plainAddress(bracketed) : null;
   const withPort = /^([0-9.]+):[0-9]{1,5}$/.exec(element)?.[1];

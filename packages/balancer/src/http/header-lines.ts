@@ -55,7 +55,7 @@ export class HeaderLines {
   /** `list`: alternating name and value. */
   static ofList(list: readonly string[]): HeaderLines {
     const names: string[] = [];
-    for (let at = 0; at < list.length; at += 2) names.push((list[at] ?? '').toLowerCase());
+    for (let at = 0; at < list.length; at += 2) names.push(fieldNameOf(list[at] ?? '').lower);
     return new HeaderLines(names, null, list);
   }
 
@@ -132,7 +132,13 @@ export class HeaderLines {
 
   first(name: string): string | undefined {
     const line = this.names.indexOf(name);
-    return line === -1 ? undefined : this.list[2 * line + 1];
+    if (line === -1) return undefined;
+    if (this.#list !== null) return this.#list[2 * line + 1];
+    // The other lines need not become strings of their own.
+    const { text } = this;
+    let at = 0;
+    for (let skipped = 0; skipped < line; skipped++) at = text.indexOf('\n', at) + 1;
+    return withoutSpace(text.slice(at + name.length + 1, text.indexOf('\r', at)));
   }
 
   all(name: string): readonly string[] {
@@ -163,7 +169,7 @@ function textOf({ source, runs, added }: ScannedLines): string {
 export function formatLines(list: readonly string[]): string {
   let text = '';
   for (let at = 0; at + 1 < list.length; at += 2) {
-    if (oddInName.test(list[at] ?? '') || oddInValue.test(list[at + 1] ?? '')) throw notWritableError();
+    if (!fieldNameOf(list[at] ?? '').isToken || oddInValue.test(list[at + 1] ?? '')) throw notWritableError();
     text += `${list[at]}: ${list[at + 1]}\r\n`;
   }
   return text;
@@ -216,6 +222,8 @@ export type ResponseRole =
 export interface FieldName {
   readonly spelled: string;
   readonly lower: string;
+  /** It has only the characters of a name. */
+  readonly isToken: boolean;
   readonly inRequest: RequestRole;
   readonly inResponse: ResponseRole;
 }
@@ -267,6 +275,7 @@ function classify(spelled: string): FieldName {
   return {
     spelled,
     lower,
+    isToken: !oddInName.test(spelled),
     inRequest: requestRoles.get(lower) ?? otherRequestRole(lower),
     inResponse: responseRoles.get(lower) ?? (isInternal(lower) || isHopByHop(lower) ? 'drop' : 'pass'),
   };
@@ -283,6 +292,20 @@ function fieldNameAt(bytes: Buffer, from: number, to: number, hash: number): Fie
   if (cached.spelled.length === to - from && spells(bytes, from, cached.spelled)) return cached;
   const name = classify(bytes.toString('latin1', from, to));
   if (to - from <= cachedBytesMax) known[slot] = name;
+  return name;
+}
+
+const bySpelling = new Map<string, FieldName>();
+
+/** The same for a name that is a string. Invented names cannot make the table grow: it is emptied when it is full. */
+export function fieldNameOf(spelled: string): FieldName {
+  const cached = bySpelling.get(spelled);
+  if (cached !== undefined) return cached;
+  if (spelled.length > cachedBytesMax) return classify(spelled);
+  if (bySpelling.size === slots) bySpelling.clear();
+  // A copy, because a slice of a string keeps all of it in memory.
+  const name = classify([...spelled].join(''));
+  bySpelling.set(name.spelled, name);
   return name;
 }
 

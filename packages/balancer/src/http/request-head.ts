@@ -5,30 +5,17 @@ import { type ErrorCode, idempotencyKeyHeader, isSafe, parseKeyHeader, type Sess
 import type { ByteRange } from '../connection/bytes.ts';
 import type { ReportedLimit } from '../log/log.ts';
 import { addressOf, isHost, parseTarget } from './addresses.ts';
-import {
-  connectionTokens,
-  isChunked,
-  isForwarded,
-  isHopByHop,
-  isInternal,
-  isProtected,
-  isTrustedByServers,
-  isUnderscoreAlias,
-  noValues,
-  withValue,
-} from './fields.ts';
+import { connectionTokens, isChunked, isProtected, isTrustedByServers, noValues, withValue } from './fields.ts';
 import {
   countPasses,
-  describeClient,
   formatVia,
-  forwardedHostOf,
-  forwardedLines,
   isLoop,
   isMisdirected,
   isRelayed,
   type ProxyTrust,
+  readForwarding,
 } from './forwarded.ts';
-import { HeaderLines } from './header-lines.ts';
+import { fieldNameOf, HeaderLines, type RequestRole } from './header-lines.ts';
 
 /** The unparsed parts of a request from which the upstream head is built. */
 export interface RawHead {
@@ -71,11 +58,11 @@ export interface RequestHead {
   /** The Idempotency-Key; null without one, and for methods that change nothing. */
   readonly key: string | null;
   /** What is wrong with its Idempotency-Key. Only a request for the app's nodes is refused for it. */
-  readonly keyFault?: string;
+  readonly keyFault?: string | undefined;
   /** It has a line that only a trusted proxy may send to an external upstream, and comes from none. */
-  readonly hasUntrustedLines?: true;
+  readonly hasUntrustedLines?: true | undefined;
   /** Its host is not among --server-names. */
-  readonly isMisdirected?: true;
+  readonly isMisdirected?: true | undefined;
   /** The protocols of an Upgrade that Connection confirms, lower case; none without one. */
   readonly upgrade: readonly string[];
   /** The client wants the connection to end with the response. Node's parser does not see it in "close\t". */
@@ -129,6 +116,8 @@ interface SeenHeaders {
   keys: string[];
   via: string[];
   forwards: string[];
+  /** A line has a name that servers believe without a check. */
+  hasServerLines: boolean;
   claimed: { for: string[]; proto: string[]; host: string[] };
 }
 
@@ -154,7 +143,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   const seen = readFields(raw.rawHeaders, options.headerName);
   const cookie = seen.cookies.length > 0 ? seen.cookies.join('; ') : undefined;
   if (cookie !== undefined && cookie.length > cookieBytes) return above('cookieBytes');
-  const named = seen.connection.flatMap(connectionTokens);
+  const named = seen.connection === noValues ? noValues : seen.connection.flatMap(connectionTokens);
   if (named.some((name) => isProtected(name) || name === options.headerName))
     return bad('Connection names a field that is not its own');
   const host = decideHost(raw.httpVersion, seen.hosts, target.kind === 'origin' ? target.authority : null);
@@ -168,24 +157,26 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   if (target.kind === 'asterisk' || forwards === 0) return { kind: 'options' };
   // An app that calls itself with its visitor's headers repeats the key, which belongs to the outer request.
   const key = isSafe(raw.method) || countPasses(seen.via, options.pseudonym) > 0 ? null : parseKeyHeader(seen.keys);
-  const lines = HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options));
+  const forwarding = readForwarding(raw, host, seen.claimed, options);
+  const lines = listForwarded(raw, seen, named === noValues ? null : new Set(named), forwards, options);
+  lines.push('Via', formatVia(seen.via, raw.httpVersion, options.pseudonym), ...forwarding.lines);
 
   return {
     kind: 'head',
     method: raw.method,
     path: target.path,
     host,
-    forwardedHost: forwardedHostOf(host, seen.claimed, seen.claimed.host.length > 0 && options.trust(raw.address)),
-    lines,
-    ...(lines.names.some(isTrustedByServers) && !options.trust(raw.address) && { hasUntrustedLines: true }),
-    ...(isMisdirected(host, raw.address, options) && { isMisdirected: true }),
+    forwardedHost: forwarding.host,
+    lines: HeaderLines.ofList(lines),
+    hasUntrustedLines: (seen.hasServerLines && !options.trust(raw.address)) || undefined,
+    isMisdirected: isMisdirected(host, raw.address, options) || undefined,
     framing,
-    client: describeClient(raw, seen.claimed, options),
+    client: forwarding.client,
     cookie,
     sessionHeader: seen.sessionHeader,
     accept: seen.accept,
     key: key?.kind === 'key' ? key.text : null,
-    ...(key?.kind === 'malformed' && { keyFault: key.why }),
+    keyFault: key?.kind === 'malformed' ? key.why : undefined,
     upgrade: named.includes('upgrade') ? seen.upgrade : [],
     isLast: named.includes('close'),
   };
@@ -214,12 +205,16 @@ function readFields(rawHeaders: readonly string[], sessionHeader: string | null)
     keys: noValues,
     via: noValues,
     forwards: noValues,
+    hasServerLines: false,
     claimed: { for: noValues, proto: noValues, host: noValues },
   };
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
-    const name = (rawHeaders[at] ?? '').toLowerCase();
+    const { lower: name, inRequest: role } = fieldNameOf(rawHeaders[at] ?? '');
     const value = rawHeaders[at + 1] ?? '';
     if (name === sessionHeader) seen.sessionHeader ??= value;
+    if (name === 'accept') seen.accept = value;
+    if (role === 'pass') continue;
+    seen.hasServerLines ||= role === 'rebuild' && isTrustedByServers(name);
     switch (name) {
       case 'host':
         seen.hosts = withValue(seen.hosts, value);
@@ -239,9 +234,6 @@ function readFields(rawHeaders: readonly string[], sessionHeader: string | null)
         break;
       case 'cookie':
         seen.cookies = withValue(seen.cookies, value);
-        break;
-      case 'accept':
-        seen.accept = value;
         break;
       case idempotencyKeyHeader:
         seen.keys = withValue(seen.keys, value);
@@ -299,22 +291,24 @@ function decideForwards(values: readonly string[]): number | 'malformed' | null 
   return values.length > 1 || !/^[0-9]{1,15}$/.test(value) ? 'malformed' : Number(value);
 }
 
-function buildLines(
+/** The lines of the other roles are dropped, or written anew. */
+const keptRoles: ReadonlySet<RequestRole> = new Set(['pass', 'cookie', 'rebuild']);
+
+/** The client's lines that are forwarded. `named`: the fields that its Connection lines name. */
+function listForwarded(
   raw: RawHead,
-  host: string,
   seen: SeenHeaders,
-  named: ReadonlySet<string>,
+  named: ReadonlySet<string> | null,
   forwards: number | null,
   options: HeadOptions,
-): readonly string[] {
+): string[] {
   const lines: string[] = [];
   let hasCookie = false;
   for (let at = 0; at + 1 < raw.rawHeaders.length; at += 2) {
     const spelled = raw.rawHeaders[at] ?? '';
-    const name = spelled.toLowerCase();
-    if (name === 'host' || name === 'content-length' || name === 'via') continue;
-    if (isHopByHop(name) || named.has(name) || isInternal(name) || isUnderscoreAlias(name)) continue;
-    if (isForwarded(name) && !isRelayed(name, raw.address, options)) continue;
+    const { lower: name, inRequest: role } = fieldNameOf(spelled);
+    if (named?.has(name) || (role === 'from-proxy' ? !isRelayed(name, raw.address, options) : !keptRoles.has(role)))
+      continue;
     if (name === 'cookie') {
       if (!hasCookie) lines.push(spelled, seen.cookies.join('; '));
       hasCookie = true;
@@ -324,8 +318,6 @@ function buildLines(
       lines.push(spelled, raw.rawHeaders[at + 1] ?? '');
     }
   }
-  lines.push('Via', formatVia(seen.via, raw.httpVersion, options.pseudonym));
-  lines.push(...forwardedLines(raw, host, seen.claimed, options));
   return lines;
 }
 

@@ -3,6 +3,7 @@ import type { ClientLimits } from '@limpet/config';
 import type { ReadProgress } from '../connection/send-queues.ts';
 import { withoutSpace } from '../http/fields.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
+import { fieldNameOf } from '../http/header-lines.ts';
 import { renderPage } from '../http/page.ts';
 import { BodyRate, type BodySource } from '../http/request-body.ts';
 import {
@@ -16,6 +17,7 @@ import {
 import { streamWindowBytes } from '../limits/limits.ts';
 import type { ReportedLimit } from '../log/log.ts';
 import type { IncomingRequest, RequestTurn } from '../proxy/handle-request.ts';
+import type { ConnectionCache } from '../proxy/request.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 
@@ -38,6 +40,7 @@ export class Http2Request implements IncomingRequest {
   readonly redirectsTo = null;
   /** Its body may be larger than the usual window of a stream. */
   readonly mayBeLarge: boolean;
+  readonly cache: ConnectionCache;
   turn: RequestTurn | undefined = undefined;
   readonly #target: string;
   readonly #list: readonly string[];
@@ -48,7 +51,13 @@ export class Http2Request implements IncomingRequest {
   readonly #sinceMs = performance.now();
   #rate: BodyRate | null = null;
 
-  constructor({ stream, fields, flags, list }: StreamStart, peer: RemotePeer, progress: ReadProgress) {
+  constructor(
+    { stream, fields, flags, list }: StreamStart,
+    peer: RemotePeer,
+    progress: ReadProgress,
+    cache: ConnectionCache,
+  ) {
+    this.cache = cache;
     this.method = fields[':method'] ?? '';
     this.accept = fields.accept ?? '';
     this.expect = fields.expect && withoutSpace(fields.expect);
@@ -58,18 +67,13 @@ export class Http2Request implements IncomingRequest {
     this.#progress = progress;
     this.#isEnded = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
     this.mayBeLarge = !this.#isEnded && !(Number(fields['content-length']) <= streamWindowBytes);
-    let isWhole = this.#isEnded;
-    this.body = {
-      stream,
-      bytesRead: 0,
-      get isWhole() {
-        return isWhole;
-      },
-    };
-    this.down = new Http2Downstream(stream, this.body, fields.te !== undefined);
+    const body = { stream, bytesRead: 0, isWhole: this.#isEnded };
+    this.body = body;
+    this.down = new Http2Downstream(stream, body, fields.te !== undefined);
+    if (this.#isEnded) return;
     // Node also emits 'end' for a reset stream. A body that ends after its response does not count as complete either.
     stream.once('end', () => {
-      isWhole = !stream.closed && !this.down.isEnded;
+      body.isWhole = !stream.closed && !this.down.isEnded;
     });
   }
 
@@ -117,7 +121,6 @@ export class Http2Request implements IncomingRequest {
 }
 
 /** Names and values must also be valid in HTTP/1.1, or one line could become two (RFC 9113 §8.2.1, §10.3). */
-const namePattern = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const valuePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 const methodPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 /** Only characters that an HTTP/1.1 request line allows: the worker's parser would reject others, without echoing the request id. */
@@ -135,20 +138,21 @@ const bad = (what: string): RefusedRequest => ({ kind: 'refused', code: 'LIMPET_
  */
 export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: RemotePeer): RawHead | RefusedRequest {
   const pseudo = new Map<string, string>();
-  const rawHeaders: string[] = [];
+  const rawHeaders = ['Host', ''];
   let host: string | null = null;
   let cookieAt = -1;
   for (let at = 0; at + 1 < list.length; at += 2) {
     const name = list[at] ?? '';
     if (name.startsWith(':')) {
-      if (!pseudoNames.has(name) || pseudo.has(name) || rawHeaders.length > 0 || host !== null)
+      if (!pseudoNames.has(name) || pseudo.has(name) || rawHeaders.length > 2 || host !== null)
         return bad('the pseudo-header fields');
       pseudo.set(name, list[at + 1] ?? '');
       continue;
     }
     // RFC 9113 §8.2.1 forbids these spaces, but clients that could send them in HTTP/1.1 still do.
     const value = withoutSpace(list[at + 1] ?? '');
-    if (!namePattern.test(name) || !valuePattern.test(value)) return bad('a header field');
+    const { isToken, lower } = fieldNameOf(name);
+    if (name === '' || !isToken || name !== lower || !valuePattern.test(value)) return bad('a header field');
     if (connectionNames.has(name)) return bad('a connection-specific field in HTTP/2');
     if (name === 'te' && value.toLowerCase() !== 'trailers') return bad('the TE');
     if (name === 'host') {
@@ -172,12 +176,16 @@ export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: R
   if (!targetPattern.test(path) || !(path.startsWith('/') || path === '*')) return bad('the :path');
   const authority = pseudo.get(':authority') ?? host ?? '';
   if (host !== null && host.toLowerCase() !== authority.toLowerCase()) return bad('Host and :authority differ');
+  rawHeaders[1] = authority;
+  const { address, port, isSecure } = peer;
   return {
     method,
     url: path,
     httpVersion: '2.0',
-    rawHeaders: ['Host', authority, ...rawHeaders],
+    rawHeaders,
     body: isEnded ? 'ended' : 'open',
-    ...peer,
+    address,
+    port,
+    isSecure,
   };
 }

@@ -16,9 +16,11 @@ export class StreamOrder {
   /** Resolves when all writes so far are routed. Null if they are. */
   #writes: Promise<void> | null = null;
 
-  enter(method: string): RequestTurn {
+  /** Undefined: the request neither waits nor makes others wait. */
+  enter(method: string): RequestTurn | undefined {
     const earlier = this.#writes;
-    if (isSafe(method)) return { wait: () => earlier && Promise.race([earlier, nextTurn()]), end() {} };
+    if (isSafe(method))
+      return earlier === null ? undefined : { wait: () => Promise.race([earlier, nextTurn()]), end() {} };
     let pass = (): void => {};
     const own = new Promise<void>((resolve) => {
       pass = resolve;

@@ -1,13 +1,22 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
 import type { AccessLogSettings } from '@limpet/core';
-import pino from 'pino';
 import type { TrustedProxies } from '../http/addresses.ts';
-import { clientOf } from '../http/forwarded.ts';
-import type { RawHead } from '../http/request-head.ts';
+import { addressIn, clientOf } from '../http/forwarded.ts';
+import type { RawHead, RequestHead } from '../http/request-head.ts';
 import { escapeControls, type Logger, throttle } from '../log/log.ts';
 import type { ParserKind, ResponseStats, RouteSummary } from './traffic.ts';
 
 export type LoggedRequest = Pick<RawHead, 'method' | 'url' | 'httpVersion' | 'address' | 'rawHeaders'>;
+
+/** The same of a head of the fast lane, with only the lines that are logged. */
+export function loggedOf({ method, path, client, lines }: RequestHead): LoggedRequest {
+  const rawHeaders: string[] = [];
+  for (const name of ['referer', 'user-agent', 'x-request-id']) {
+    const value = lines.first(name);
+    if (value !== undefined) rawHeaders.push(name, value);
+  }
+  return { method, url: path, httpVersion: '1.1', address: addressIn(client), rawHeaders };
+}
 
 /** Longer values are truncated, because the client controls their length. */
 const charactersMax = 512;
@@ -23,16 +32,6 @@ export class AccessLog {
   #settings: AccessLogSettings | null = null;
   #trust: TrustedProxies = () => false;
   #file: LineFile | null = null;
-  /** Its lines have no level, so the time is their first field. */
-  readonly #json = pino(
-    {
-      base: null,
-      timestamp: () => `"time":"${new Date().toISOString()}"`,
-      formatters: { level: () => ({}) },
-      hooks: { streamWrite: escapeControls },
-    },
-    { write: (line: string) => this.#file?.write(line) },
-  );
 
   constructor(log: Pick<Logger, 'error'>) {
     this.#log = log;
@@ -64,8 +63,7 @@ export class AccessLog {
     const settings = this.#settings;
     if (settings === null) return;
     const line = lineOf(logged, clientOf(logged.address, logged.rawHeaders, this.#trust), lane, response, route, ms);
-    if (settings.format === 'json') this.#json.info(line);
-    else this.#file?.write(formatCombined(line, new Date().toISOString()));
+    this.#file?.write(settings.format === 'json' ? `${escapeControls(JSON.stringify(line))}\n` : formatCombined(line));
   }
 
   /** Flushes and closes the file. The next line reopens it by name. */
@@ -83,9 +81,7 @@ export class AccessLog {
  * One line of the JSON format.
  * @public
  */
-export interface AccessLogEntry extends ReturnType<typeof lineOf> {
-  time: string;
-}
+export type AccessLogEntry = ReturnType<typeof lineOf>;
 
 function lineOf(
   { method, url, httpVersion, rawHeaders }: LoggedRequest,
@@ -99,6 +95,7 @@ function lineOf(
   const { node = null, retries = 0 } = route?.attempts ?? {};
   const referer = valueIn(rawHeaders, 'referer');
   return {
+    time: new Date().toISOString(),
     request,
     address,
     method: cut(method),
@@ -138,8 +135,8 @@ function valueIn(rawHeaders: readonly string[], wanted: string): string | null {
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 /** The combined format of nginx and Apache, followed by request id, node, lane, seconds and retries. */
-function formatCombined(line: ReturnType<typeof lineOf>, time: string): string {
-  const { request, address, method, path, protocol, status, bytes, durationMs, node, lane, retries } = line;
+function formatCombined(line: AccessLogEntry): string {
+  const { time, request, address, method, path, protocol, status, bytes, durationMs, node, lane, retries } = line;
   const day = `${time.slice(8, 10)}/${months[Number(time.slice(5, 7)) - 1]}/${time.slice(0, 4)}`;
   const common = `${address} - - [${day}:${time.slice(11, 19)} +0000] "${quote(`${method} ${path} ${protocol}`)}" ${status} ${bytes}`;
   const client = `"${quote(line.referer ?? '-')}" "${quote(line.agent ?? '-')}"`;
