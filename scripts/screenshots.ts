@@ -55,7 +55,7 @@ const cluster = await startCluster({ app: join(root, 'packages/demo/dist/app.js'
 const agent = new Agent({ keepAlive: true, maxSockets: 12 });
 const users = await Promise.all(Array.from({ length: sessions }, () => makeUser(cluster.url, agent)));
 let isOver = false;
-const load = steadyLoad(cluster.url, users, perSecond, () => isOver, agent);
+const load = steadyLoad(`${cluster.url}/api/counter`, users, perSecond, () => isOver, agent);
 try {
   const { adminUrl } = cluster;
   const token = readFileSync(join(cluster.runDir, 'admin-token'), 'utf8').trim();

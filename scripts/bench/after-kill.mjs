@@ -1,22 +1,23 @@
-// The slowest click after the first kill of a fresh cluster: Limpet, and proxies with express-session, connect-redis and Redis. All run the
-// same unchanged Express app in four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
+// The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both serve browsers
+// as in site/page.mjs, with four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
 // the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, USERS, SHARES, RATE and SIDES change what is measured.
 import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { Agent } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
 import { copyOtherBuilds, isSelected } from './loops.mjs';
-import { listLimpets, peerSettings } from './settings.mjs';
+import { peerSettings } from './settings.mjs';
+import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';
+import { siteFlags } from './site/sides.mjs';
 import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
 const nodes = 4;
-const sessions = Number(process.env.USERS ?? 5_000);
+const sessions = Number(process.env.USERS ?? 1_000);
 const kills = Number(process.env.KILLS ?? 11);
 /** The loads, as shares of what Limpet can serve in that round. All sides get the same rate, and one click in four is a POST that writes. */
-const shares = (process.env.SHARES ?? '0.55,0.8').split(',').map(Number);
+const shares = (process.env.SHARES ?? '0.55').split(',').map(Number);
 /** Each cluster serves full load and then the measured load for these times before the kill, so that its code is compiled. */
 const [warmMs, leadMs] = [7_000, 4_000];
 /** After the warm-up, full load goes on for this time, to measure the capacity. */
@@ -25,8 +26,9 @@ const capacityMs = 4_000;
 const watchMs = 13_000;
 /** WATCH=<seconds> ends the watch early, for a quicker run that leaves out the rest of the node's return. */
 const cutMs = process.env.WATCH ? 1_000 * Number(process.env.WATCH) : null;
-/** Further clicks wait in the client, which would otherwise run out of open files. That wait counts too. */
-const connectionsMax = 1_000;
+/** So many users click in turn, until their visits are over. */
+const visitsAtOnce = 100;
+const page = { APP: 'page' };
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
 /** The workers' CPU time for a click is compared over this time before and after the kill. */
@@ -34,8 +36,8 @@ const costMs = 2_000;
 /** A user notices a click that takes longer than this. */
 const slowMs = 100;
 
-async function startOwn({ build = null, flags }) {
-  const cluster = await startLimpet({ SESSIONS: 'memory' }, { build, nodes, flags });
+async function startOwn(build) {
+  const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags: siteFlags(build) });
   const until = async (isDone) => {
     // Seldom, because a status costs the supervisor milliseconds.
     do await sleep(1_000);
@@ -53,8 +55,8 @@ async function startOwn({ build = null, flags }) {
 }
 
 /** A killed process is started again at once, as by pm2. */
-async function startKillablePeer(settings) {
-  const peer = await startPeer(settings, { nodes });
+async function startKillablePeer() {
+  const peer = await startPeer({ ...peerSettings()['nginx+keepalive'], isSite: true }, { env: page, nodes, tls: true });
   const kill = async (at) => {
     const app = peer.backends[at];
     await stopProcess(app.child, 'SIGKILL');
@@ -64,6 +66,7 @@ async function startKillablePeer(settings) {
   return { ...peer, kill };
 }
 
+/** Resolves with the user of each click, in their order. */
 async function signIn({ url }, agent) {
   const users = [];
   const signInMore = async () => {
@@ -73,7 +76,8 @@ async function signIn({ url }, agent) {
     }
   };
   await Promise.all(Array.from({ length: 16 }, signInMore));
-  return users;
+  const groups = Array.from({ length: Math.floor(users.length / visitsAtOnce) }, () => users.splice(0, visitsAtOnce));
+  return groups.flatMap((group) => Array(requestsPerVisit).fill(group).flat());
 }
 
 /** Clicks a second, when 32 clients each click again at once. */
@@ -81,12 +85,10 @@ async function measureCapacity({ url, users, agent }, forMs) {
   const [target, endsAt] = [new URL(url), performance.now() + forMs];
   let clicks = 0;
   const clickOn = async () => {
-    for (; performance.now() < endsAt; clicks += 1)
-      await exchange(target, {
-        method: clicks % 4 === 0 ? 'POST' : 'GET',
-        cookie: users[clicks % users.length].cookie,
-        agent,
-      });
+    while (performance.now() < endsAt) {
+      const { cookie } = users[clicks++ % users.length];
+      await exchange(target, { method: clicks % 4 === 0 ? 'POST' : 'GET', cookie, agent });
+    }
   };
   await Promise.all(Array.from({ length: 32 }, clickOn));
   return (1_000 * clicks) / forMs;
@@ -94,7 +96,7 @@ async function measureCapacity({ url, users, agent }, forMs) {
 
 /** Calls `measure` with a fresh cluster whose users have signed in and clicked for a while. */
 async function withFresh(start, measure) {
-  const side = { ...(await start()), agent: new Agent({ keepAlive: true, maxSockets: connectionsMax }) };
+  const side = { ...(await start()), agent: new BrowserAgent() };
   try {
     const signedIn = { ...side, users: await signIn(side, side.agent) };
     await measureCapacity(signedIn, warmMs);
@@ -116,7 +118,7 @@ async function watchCpu(pids) {
 /** The slowest clicks before and after `act`, the clicks that failed, and the time until it was over. */
 async function measureAround({ url, users, agent, capacity, workers }, rate, act, survivors) {
   let isOver = false;
-  const load = steadyLoad(url, users, rate, () => isOver, agent, '/');
+  const load = steadyLoad(url, users, rate, () => isOver, agent);
   await sleep(leadMs - costMs);
   const cpuBefore = await watchCpu(workers);
   const filesBefore = countOpenFiles(survivors);
@@ -154,7 +156,7 @@ async function measureAround({ url, users, agent, capacity, workers }, rate, act
 
 async function compare(event, sides, act, survivorsOf = () => []) {
   const { RATE } = process.env;
-  const limpets = listLimpets(copyOtherBuilds(file)).map(([name, options]) => [name, () => startOwn(options)]);
+  const limpets = [['Limpet', null], ...copyOtherBuilds(file)].map(([name, build]) => [name, () => startOwn(build)]);
   const starts = [...limpets, ...sides].filter(([name]) => isSelected(name));
   for (const share of RATE ? [null] : shares) {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
@@ -176,7 +178,7 @@ async function compare(event, sides, act, survivorsOf = () => []) {
 export const benchAfterKill = () =>
   compare(
     'the first kill',
-    Object.entries(peerSettings()).map(([name, settings]) => [name, () => startKillablePeer(settings)]),
+    [['peer', startKillablePeer]],
     (side, round) => side.kill(round % nodes),
     ({ workers }, round) => workers.toSpliced(round % nodes, 1),
   );
@@ -193,9 +195,7 @@ function print(event, sides, load) {
     [`  in the first ${deathMs} ms`, describe(side, 'death')],
     ['  later', describe(side, 'later')],
     ['  in the 3 s before', describe(side, 'before')],
-    ...(cutMs !== null || /^(nginx|HAProxy)/.test(side.name)
-      ? []
-      : [['  until all users have moved', describe(side, 'overMs')]]),
+    ...(cutMs !== null || side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
     ...(side.rounds[0].cost === null
       ? []
       : [

@@ -104,18 +104,17 @@ const sentAtOnce = 8;
 
 /**
  * A request every 1/rate s until `ended()`, whether or not those before it were answered, one in four of them a write.
- * Latencies in milliseconds count from when each was due. `node`: which answered, null after a failure.
+ * Latencies in milliseconds count from when each was due.
  */
-export async function steadyLoad(url, users, rate, ended, agent, path = '/api/counter') {
+export async function steadyLoad(url, users, rate, ended, agent) {
   const took = [];
   let failed = 0;
-  const target = new URL(path, url);
+  const target = new URL(url);
   const ask = async (at, due) => {
     const user = users[at % users.length];
     const method = at % 4 === 0 ? 'POST' : 'GET';
-    const { status, text } = await exchange(target, { method, cookie: user.cookie, agent });
-    const node = status === 200 ? JSON.parse(text).node : null;
-    took.push({ due, ms: performance.now() - due, user, node, method, status });
+    const { status } = await exchange(target, { method, cookie: user.cookie, agent });
+    took.push({ due, ms: performance.now() - due });
     if (status !== 200) failed += 1;
   };
   const running = new Set();

@@ -1,8 +1,7 @@
 // A client that costs little, because it shares the processors with what it measures. It expects small responses with a Content-Length.
 import net from 'node:net';
 import tls from 'node:tls';
-
-const secureContext = tls.createSecureContext({ ca: [] });
+import { secureContext } from '../site/browser.mjs';
 
 /** Each connection with TLS makes a full handshake, as that of a new visitor does. */
 function connect({ protocol, port }) {

@@ -2,20 +2,23 @@
 // SIDES selects by name, and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
 import { copyOtherBuilds, isSelected } from '../loops.mjs';
-import { tlsFlags } from '../proxies/contenders.mjs';
 import { listLimpets, peerSettings } from '../settings.mjs';
+import { siteFlags } from '../site/sides.mjs';
 import { startLimpet, startNodeCluster, startPeer } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
 
 function listSides({ tls, lane, more }) {
-  const siteFlags = [...(tls ? tlsFlags : []), ...(lane ? ['--lane', lane] : [])];
+  const laneFlags = lane ? ['--lane', lane] : [];
   return [
     ...listLimpets(copyOtherBuilds(file), more).map(([name, { build, flags }]) => [
       name,
-      () => startLimpet({}, { file, build, flags: [...flags, ...siteFlags] }),
+      () => startLimpet({}, { file, build, flags: [...flags, ...laneFlags, ...(tls ? siteFlags(build) : [])] }),
     ]),
-    ...Object.entries(peerSettings(more)).map(([name, settings]) => [name, () => startPeer(settings, { file, tls })]),
+    ...Object.entries(peerSettings(more)).map(([name, settings]) => [
+      name,
+      () => startPeer({ ...settings, isSite: tls }, { file, tls }),
+    ]),
     // It has no proxy that could end TLS.
     ...(tls ? [] : [['node:cluster', () => startNodeCluster({}, file)]]),
   ];

@@ -5,7 +5,7 @@ import { createSecureContext } from 'node:tls';
 export const requestsPerVisit = 10;
 
 /** The client offers one cipher and one key exchange, so that every side agrees on the same. No handshake is resumed. */
-const secureContext = createSecureContext({
+export const secureContext = createSecureContext({
   ca: [],
   minVersion: 'TLSv1.3',
   ciphers: 'TLS_AES_128_GCM_SHA256',

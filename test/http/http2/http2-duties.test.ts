@@ -270,6 +270,22 @@ describe('for HTTP/2 clients that leave or are slow, the balancer', () => {
     const response = responseOf(stream);
     expect((await response).body.length).toBe(body.length);
   });
+
+  test('takes a further request while 99 large responses wait for a client with large windows', async () => {
+    const gallery = connectHttp2(rig.port, { settings: { initialWindowSize: 6 * 2 ** 20 } });
+    const [image, body] = ['/image', 'x'.repeat(300_000)];
+    let begun = 0;
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.target === image ? body : 'page'));
+    // The connection's own window stays small, so the responses wait in the balancer.
+    const images = Array.from({ length: 99 }, () =>
+      gallery.request({ ':path': image }).once('response', () => begun++),
+    );
+    const responses = images.map(responseOf);
+    await until(() => begun === images.length);
+    expect(await ask(gallery, { ':path': '/' })).toMatchObject({ status: 200, body: 'page' });
+    expect(new Set((await Promise.all(responses)).map((one) => one.body.length))).toEqual(new Set([body.length]));
+    gallery.destroy();
+  });
 });
 
 describe('a stopping balancer', () => {

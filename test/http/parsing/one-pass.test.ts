@@ -52,7 +52,8 @@ const formsOf = (lines: HeaderLines): unknown => [
 /** Every property, also those that a scanned head makes on demand. */
 function describeRequest(head: RequestHead): string {
   const { pathBytes = null, ...all } = { ...head, path: head.path, accept: head.accept, lines: formsOf(head.lines) };
-  const sorted = Object.entries(all).sort(([a], [b]) => a.localeCompare(b));
+  const present = Object.entries(all).filter(([, value]) => value !== undefined);
+  const sorted = present.sort(([a], [b]) => a.localeCompare(b));
   return JSON.stringify([sorted, pathBytes?.text ?? head.path, routeHashOf(head)]);
 }
 

@@ -1,7 +1,9 @@
 import { clientLimitsDefault } from '@limpet/config';
 import type { SessionId } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
+import type { RequestHead } from '../http/request-head.ts';
 import { withoutCookie } from '../http/request-head.ts';
+import { loggedOf } from '../telemetry/access-log.ts';
 import { type PlainHead, RequestReader } from './messages.ts';
 
 const options = { headerName: null, trust: () => false, pseudonym: 'here', clientLimits: clientLimitsDefault };
