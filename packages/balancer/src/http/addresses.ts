@@ -135,9 +135,6 @@ export function isHost(host: string): boolean {
   return (ipv6 === undefined || isIPv6(ipv6)) && Number(port) <= 65_535;
 }
 
-/** The name in a Host header, in lower case, and without its port or a final dot. */
-export const hostNameOf = (host: string): string => host.toLowerCase().replace(/\.?(?::\d*)?$/, '');
-
 /** Whether the target of a CONNECT is valid (RFC 9112 §3.2.3): a host and a port from 1 to 65535. */
 export function isAuthority(target: string): boolean {
   const port = Number(/:([0-9]{1,5})$/.exec(target)?.[1] ?? 0);

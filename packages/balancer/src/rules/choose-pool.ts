@@ -1,5 +1,4 @@
 import type { PoolPlan } from '@limpet/config';
-import { hostNameOf } from '../http/addresses.ts';
 
 /**
  * The pool that serves this host and path, or null. The most specific host wins (exact name, then `*.`, then any host), then the longest
@@ -37,6 +36,9 @@ interface MatchScore {
 
 /** Longer than any host name, so an exact match beats every wildcard. */
 const exact = 1_000;
+
+/** The name in a Host header, in lower case, and without its port or a final dot. */
+export const hostNameOf = (host: string): string => host.toLowerCase().replace(/\.?(?::\d*)?$/, '');
 
 function fitHost(hosts: readonly string[], name: string): number {
   let fit = hosts.length === 0 ? 0 : -1;
