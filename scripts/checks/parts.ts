@@ -112,7 +112,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     probe: 'scripts/checks/test-host.sh probe',
   },
   package: withRegistry('package', 'the package, and the commands of the manual', ['curl']),
-  operator: withRegistry('operator', 'an app under pm2-runtime and under Limpet'),
+  operator: withRegistry('operator', 'an app under pm2-runtime and under Limpet', ['redis-server']),
   frameworks: withRegistry('frameworks', 'apps of real frameworks', ['chromium']),
   mutants: {
     about: 'the simulator detects each broken rule',

@@ -26,6 +26,8 @@ const uses = {
   'memory-cache': (cache) => cache.put('ada', 1),
   apicache: (cache, req, res) => new Promise((done) => cache.middleware('1 minute')(req, res, done)),
   'lru-cache': ({ LRUCache }) => new LRUCache({ max: 5 }).set('ada', 1),
+  keyv: (loaded) => new (loaded.Keyv ?? loaded)().set('ada', 1),
+  'cache-manager': ({ caching }) => caching('memory'),
   '@hapi/catbox-memory': async ({ Engine }) => {
     const engine = new Engine();
     await engine.start();

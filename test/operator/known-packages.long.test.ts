@@ -24,7 +24,7 @@ describe.each([
   beforeAll(async () => {
     const folder = temporaryFolder();
     symlinkSync(join(suiteFolder, 'node_modules'), join(folder, 'node_modules'));
-    writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies: { 'lru-cache': '*' } }));
+    writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies: { 'lru-cache': '*', keyv: '*' } }));
     writeFileSync(join(folder, 'app.cjs'), `require(${JSON.stringify(usesFile)}).serve(${load});`);
     cluster = await startClusterForFile({ app: 'app.cjs', folder, nodes: 2 });
   });

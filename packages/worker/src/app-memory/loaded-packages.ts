@@ -81,7 +81,10 @@ export class LoadedPackages {
   }
 
   #counts(name: string): boolean {
-    return !knownPackages.get(name)?.isCommon || name in Object(manifestAbove(this.#entry).dependencies);
+    const { isCommon, usedThrough = [] } = knownPackages.get(name) ?? {};
+    if (!isCommon) return true;
+    const dependencies: object = Object(manifestAbove(this.#entry).dependencies);
+    return [name, ...usedThrough].some((one) => one in dependencies);
   }
 
   /** Other adapters extend the default one, and socket.io itself sends to a socket of this node through it. */
