@@ -36,24 +36,58 @@ const pollMs = 200;
 
 /** Builds a release from the commit, and deploys it unless that would lose data. Returns whether it is now the current release. */
 export async function deployPush(push: Push): Promise<boolean> {
-  const { site, repository, commit, say } = push;
-  const previous = realOf(site.current);
-  // They differ while a release waits for the next start, and after a rollback that has left the link.
-  const replaced = previous && (site.releaseOf(await site.askStatus()) ?? previous);
+  const { site, say } = push;
+  // The release to which `current` points, and the one that has the users. They differ while a release waits for the next start, and after
+  // a rollback that has left the link.
+  const linked = realOf(site.current);
+  const serving = linked && (site.releaseOf(await site.askStatus()) ?? linked);
   const release = await makeReleaseFolder(push);
-  const [check, handover] = [new DataCheck(push, release, replaced), new Handover(release, replaced)];
+  const [check, handover] = [new DataCheck(push, release, serving), new Handover(release, serving)];
+  const links = await buildAndTest(push, release, check, handover);
+  if (links === null) return false;
+  for (const path of links.unused)
+    say(
+      `The pushed ${path} is not used, because the releases share ${join(site.folder, 'shared', path)}. To use it, replace that file, or delete its line in ${sharedListOf(site.folder)}.`,
+    );
+
+  const verdict = await site.switchTo(release, () => ['deploy', ...push.deployWords], say);
+  if (verdict === 'rejected' || verdict === 'unknown') {
+    if (linked === null) return false;
+    site.point('current', linked);
+    links.undo();
+    say(`Nothing was deployed: current points to ${basename(linked)} again.`);
+    const hasData = check.reportWithdrawn(serving ?? linked);
+    // Without an answer, a cluster may be starting from the release just now.
+    if (verdict === 'rejected' && !hasData && !isInUse(release)) prune(push, release);
+    return false;
+  }
+  // A cluster that could not take the release goes on writing in the old one.
+  const isOldServing = verdict === 'installed' && listReleases(site.folder).some(isInUse);
+  if (!isOldServing) handover.complete();
+  links.commit();
+  if (serving !== null) site.point('previous', serving);
+  const withData = check.reportDeployed();
+  if (!isOldServing) pruneOld(push, withData);
+  return true;
+}
+
+/** Returns the release's links to shared files if it may be deployed. Otherwise removes the release, and returns null. */
+async function buildAndTest(
+  push: Push,
+  release: string,
+  check: DataCheck,
+  handover: Handover,
+): Promise<SharedLinks | null> {
+  const { site, repository, commit } = push;
   let links: SharedLinks | undefined;
   let [isBuilt, isReady] = [false, false];
   try {
     repository.extract(commit, release);
-    links = new SharedLinks(
-      release,
-      repository,
-      site.service === undefined ? null : findNamedPaths(site.service),
-      handover,
-    );
+    const namedPaths = site.service === undefined ? null : findNamedPaths(site.service);
+    links = new SharedLinks(release, repository, namedPaths, handover);
     isBuilt = prepareRelease(push, release, links, check);
     isReady = isBuilt && (await passesTest(push, release, links, check));
+    return isReady ? links : null;
   } finally {
     if (!isReady) {
       links?.undo();
@@ -63,31 +97,6 @@ export async function deployPush(push: Push): Promise<boolean> {
       forgetRelease(release);
     }
   }
-  if (!isReady) return false;
-  for (const path of links.unused)
-    say(
-      `The pushed ${path} is not used, because the releases share ${join(site.folder, 'shared', path)}. To use it, replace that file, or delete its line in ${sharedListOf(site.folder)}.`,
-    );
-
-  const verdict = await site.switchTo(release, () => ['deploy', ...push.deployWords], say);
-  if (verdict === 'rejected' || verdict === 'unknown') {
-    if (previous === null) return false;
-    site.point('current', previous);
-    links.undo();
-    say(`Nothing was deployed: current points to ${basename(previous)} again.`);
-    const hasData = check.reportWithdrawn(replaced ?? previous);
-    // Without an answer, a cluster may be starting from the release just now.
-    if (verdict === 'rejected' && !hasData && !isInUse(release)) prune(push, release);
-    return false;
-  }
-  // A cluster that could not take the release goes on writing in the old one.
-  const isOldServing = verdict === 'installed' && listReleases(site.folder).some(isInUse);
-  if (!isOldServing) handover.complete();
-  links.commit();
-  if (replaced !== null) site.point('previous', replaced);
-  const withData = check.reportDeployed();
-  if (!isOldServing) pruneOld(push, withData);
-  return true;
 }
 
 async function makeReleaseFolder({ site, repository, commit }: Push): Promise<string> {
