@@ -1,17 +1,14 @@
 import type { AppProgram } from '../../base/desired-state.ts';
 import { badCommand } from '../../base/events.ts';
 import { canaryNamed } from '../../rules/operations/promotion.ts';
+import { checkModules } from '../check-modules.ts';
 import type { ClusterContext } from '../context.ts';
 
-/** How long a worker may take to check its modules. */
-const moduleCheckMs = 5_000;
-
 /** The program that a canary runs, in its own release, wherever the link points now. Rejects if new workers would load other code. */
-export async function findCanaryProgram({ desired, control }: ClusterContext, name: string): Promise<AppProgram> {
-  const { program, nodes } = canaryNamed(desired, name);
+export async function findCanaryProgram(cluster: ClusterContext, name: string): Promise<AppProgram> {
+  const { program, nodes } = canaryNamed(cluster.desired, name);
   if (program === null) throw badCommand(`${name} is not a canary`);
-  const peers = nodes.flatMap((node) => control.of('app', node));
-  const replies = await Promise.all(peers.map((peer) => control.ask(peer, { kind: 'check-modules' }, moduleCheckMs)));
+  const replies = await checkModules(cluster, nodes);
   // An app may require a JSON file that it also writes.
   const changed = replies.find((reply) => reply?.file?.endsWith('.json') === false)?.file;
   if (!changed) return program;
