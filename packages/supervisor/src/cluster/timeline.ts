@@ -171,9 +171,9 @@ function describePromotion({ node, sessions, took, lost, ownSessions }: DeathRep
 function describeRecovery(report: DeathReport): string {
   const { node, sessions, lost, successor, servedAfterMs, copiesAfterMs, backAfterMs, downMs } = report;
   const after = (what: string, ms: number | null) => (ms === null ? [] : [`${what} after ${Math.round(ms)} ms`]);
+  const steps = [...after('users served again', servedAfterMs), ...after('takeover complete', copiesAfterMs)];
   const times = [
-    ...after('users served again', servedAfterMs),
-    ...after('takeover complete', copiesAfterMs),
+    ...((copiesAfterMs ?? 0) < (servedAfterMs ?? 0) ? steps.reverse() : steps),
     ...after('back', backAfterMs),
     ...(downMs === undefined ? [] : [`kept down for ${formatDuration(downMs)}`]),
   ];

@@ -8,8 +8,11 @@ export function formatDeath(death: DeathReport): string {
   return [
     `${death.node} died (${death.how})`,
     formatTaken(death),
-    ...(death.servedAfterMs === null ? [] : [`users served again after ${ms(death.servedAfterMs)}`]),
-    ...(death.copiesAfterMs === null ? [] : [`takeover complete after ${ms(death.copiesAfterMs)}`]),
+    ...inTheirOrder(
+      death,
+      death.servedAfterMs === null ? [] : [`users served again after ${ms(death.servedAfterMs)}`],
+      death.copiesAfterMs === null ? [] : [`takeover complete after ${ms(death.copiesAfterMs)}`],
+    ),
     ...(death.backAfterMs === null ? [] : [`${death.node} back after ${ms(death.backAfterMs)}`]),
     ...(death.downMs === undefined ? [] : [`${death.node} stays down for ${formatAge(death.downMs)}`]),
   ].join(' · ');
@@ -26,12 +29,21 @@ export function formatKill(death: DeathReport): readonly string[] {
     `  ${formatTaken(death)}`,
     ...time('detected after', death.detectedMs, 'not measured'),
     ...(successor === 'buddies' ? time('buddies promoted after', promotedMs(death), 'not measured') : []),
-    ...time('users served again after', death.servedAfterMs, successor === 'next-worker' ? null : 'not measured'),
-    ...time('takeover complete after', death.copiesAfterMs, complete || successor !== 'buddies' ? null : 'not yet'),
+    ...inTheirOrder(
+      death,
+      time('users served again after', death.servedAfterMs, successor === 'next-worker' ? null : 'not measured'),
+      time('takeover complete after', death.copiesAfterMs, complete || successor !== 'buddies' ? null : 'not yet'),
+    ),
     ...(downMs === undefined
       ? time(`${node} back after`, death.backAfterMs, 'not back yet')
       : [line(`${node} stays down for`, formatAge(downMs))]),
   ];
+}
+
+/** A takeover of few sessions may be complete before the first of them is served. */
+function inTheirOrder(death: DeathReport, served: readonly string[], takeover: readonly string[]): readonly string[] {
+  const isTakeoverFirst = death.copiesAfterMs !== null && death.copiesAfterMs < (death.servedAfterMs ?? 0);
+  return isTakeoverFirst ? [...takeover, ...served] : [...served, ...takeover];
 }
 
 /** Time from the signal to the view that promotes the buddies. It is known only if the supervisor sent the signal. */

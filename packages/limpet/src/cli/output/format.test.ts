@@ -145,6 +145,12 @@ test('prints each figure of a kill on its own line', () => {
   expect(formatKill({ ...death, copiesAfterMs: null }).join(), 'a store without copies').not.toContain('takeover');
 });
 
+test('prints a takeover first if it was complete before the users were served again', () => {
+  const late = { ...death, servedAfterMs: 143, copiesAfterMs: 101 };
+  for (const text of [formatDeath(late), formatKill(late).join()])
+    expect(text).toMatch(/takeover complete after +101 ms.*users served again after +143 ms/);
+});
+
 test('speaks of no buddy when the last node is killed, or the store has no session log', () => {
   const alone = { ...death, sessions: 1, took: {}, servedAfterMs: null, copiesAfterMs: null, downMs: 20_000 };
   expect(formatKill({ ...alone, successor: 'next-worker' })).toEqual([
