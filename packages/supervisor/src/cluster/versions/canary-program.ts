@@ -1,8 +1,8 @@
 import type { AppProgram } from '../../base/desired-state.ts';
 import { badCommand } from '../../base/events.ts';
 import { canaryNamed } from '../../rules/operations/promotion.ts';
-import { checkModules } from '../check-modules.ts';
 import type { ClusterContext } from '../context.ts';
+import { checkModules } from './check-modules.ts';
 
 /** The program that a canary runs, in its own release, wherever the link points now. Rejects if new workers would load other code. */
 export async function findCanaryProgram(cluster: ClusterContext, name: string): Promise<AppProgram> {

@@ -1,5 +1,5 @@
 import type { NodeId } from '@limpet/core';
-import type { ClusterContext } from './context.ts';
+import type { ClusterContext } from '../context.ts';
 
 /** How long a worker may take to check its modules. One of an earlier release never answers. */
 const moduleCheckMs = 5_000;
