@@ -32,6 +32,13 @@ function closeSocketsOnRequest(control: ControlClient, { options: { webSockets, 
   });
 }
 
+/** A worker that stands by keeps new requests waiting, until a view replaces it, `serve` arrives or the time is up. */
+interface Standby {
+  readonly timer: NodeJS.Timeout;
+  readonly unsubscribe: () => void;
+  readonly releaseRequests: () => void;
+}
+
 /**
  * Carries out `stand-by`: the worker comes to a point at which its app serves nobody, so that another worker can serve all users from then
  * on. Downloads go on. The app's other ports change over in the same step.
@@ -39,30 +46,35 @@ function closeSocketsOnRequest(control: ControlClient, { options: { webSockets, 
 export function standByOnRequest(control: ControlClient, handler: AppRequestHandler, ports: ExtraPorts): void {
   const { node, views, webSockets } = handler.options;
   const isReplaced = (): boolean => views.current?.ring.includes(node) !== true;
-  let endHold = (): void => {};
+  let standby: Standby | null = null;
 
   async function standBy(sequence: number, graceMs: number): Promise<void> {
     // A GET that outlasts a hold is probably a long poll, which its client would repeat for ever.
     const { remaining, release } = await serveUntilLull(handler, performance.now() + graceMs, isExempt, isGet);
     for (const run of remaining) if (isSocketLike(run)) run.response?.destroy();
     await webSockets.closeAll(0);
-    endHold();
+    endStandby();
     ports.close();
     // The supervisor may have died.
-    const timer = setTimeout(() => endHold(), handler.holdMs);
-    const unsubscribe = views.subscribe(() => isReplaced() && endHold());
-    endHold = () => {
-      endHold = () => {};
-      clearTimeout(timer);
-      unsubscribe();
-      if (isReplaced()) ports.endConnections();
-      else ports.open();
-      webSockets.acceptAgain();
-      release();
-    };
+    const timer = setTimeout(endStandby, handler.holdMs);
+    const unsubscribe = views.subscribe(() => isReplaced() && endStandby());
+    standby = { timer, unsubscribe, releaseRequests: release };
     const running = remaining.filter((run) => !run.isLingering && !isExempt(run) && !isGet(run)).length;
     control.send({ kind: 'standing-by', sequence, running });
-    if (isReplaced()) endHold();
+    if (isReplaced()) endStandby();
+  }
+
+  /** The requests that have waited go to the other worker if that has replaced this one, and are served here otherwise. */
+  function endStandby(): void {
+    if (standby === null) return;
+    const { timer, unsubscribe, releaseRequests } = standby;
+    standby = null;
+    clearTimeout(timer);
+    unsubscribe();
+    if (isReplaced()) ports.endConnections();
+    else ports.open();
+    webSockets.acceptAgain();
+    releaseRequests();
   }
 
   // The worker that this one replaces has freed its ports before the view.
@@ -74,7 +86,7 @@ export function standByOnRequest(control: ControlClient, handler: AppRequestHand
 
   control.onMessage((message) => {
     if (message.kind === 'stand-by') void standBy(message.sequence, message.graceMs);
-    else if (message.kind === 'serve') endHold();
+    else if (message.kind === 'serve') endStandby();
   });
   closeSocketsOnRequest(control, handler);
 }
