@@ -15,7 +15,7 @@ import type { RedisClock } from './redis-clock.ts';
 import type { RedisConnection } from './redis-contract.ts';
 
 /** Longer than a browser keeps any cookie. */
-const closedMs = 400 * 24 * 3_600_000;
+const clearedMs = 400 * 24 * 3_600_000;
 const againMs = 100;
 /** A session without the record of its renewal would count as made by connect-redis. */
 const renewalOutlivesMs = 60_000;
@@ -84,6 +84,7 @@ function parse(text: unknown): { cookie: { expires?: string | null } } | null {
  * its app or its lifetime, so each renewal by Limpet records both in a key of Limpet's own.
  */
 export class ConnectRedisSessions implements FormerStoreSessions {
+  /** What Limpet does with the keys. It is what the operator has wanted, or with `auto` what Redis and the app's requests have shown. */
   use: FormerUse = 'ignore';
   decided: Promise<void> = Promise.resolve();
   readonly #parts: ConnectRedisParts;
@@ -132,18 +133,23 @@ export class ConnectRedisSessions implements FormerStoreSessions {
 
   async #decide(): Promise<void> {
     const noted = await this.#readNote();
-    const isAuto = this.#wanted === 'auto';
-    if (isAuto && noted !== null) this.use = noted;
-    else if (isAuto && (await this.#parts.hasOwnSessions())) this.use = 'move';
-    if (isAuto && this.use === 'move') return;
+    if (this.#wanted === 'auto') {
+      // An earlier start has decided, or Limpet has had sessions of its own in this Redis.
+      this.use = noted ?? ((await this.#parts.hasOwnSessions()) ? 'move' : this.use);
+      if (this.use === 'move') return;
+    }
     this.#prefix ??= await this.#findPrefix();
     if (this.use === 'watch' && this.#prefix === null) return;
-    // Each command finds no such key, and so changes nothing.
+    await this.#assertAccess();
+    // The keys may be what a `store.clear()` has left behind.
+    if (this.use === 'watch') this.use = (await this.#hasKeys(this.#clearedKey(''))) ? 'move' : 'share';
+  }
+
+  /** Rejects if Redis denies a command that sharing needs. Each of them finds no such key, and so changes nothing. */
+  async #assertAccess(): Promise<void> {
     const key = `${this.#newPrefix}limpet-probe`;
     for (const [command = '', ...words] of [['GET'], ['SET', '', 'XX'], ['PEXPIREAT', '1'], ['DEL']])
       await this.#send(key, command, ...words).catch((error) => (isDenial(error) ? Promise.reject(error) : null));
-    // The keys may be what a `store.clear()` has left behind.
-    if (this.use === 'watch') this.use = (await this.#hasKeys(this.#closedKey(''))) ? 'move' : 'share';
   }
 
   adopted(): void {
@@ -192,7 +198,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
         return this.#sayDenied(error);
       });
       if (!found) continue;
-      if (await this.#isClosed(stores)) return null;
+      if (await this.#isCleared(stores)) return null;
       await this.#foundUnder(prefix, found.app === undefined && !sid.startsWith(sharedIdStart));
       this.#remember(sid, found);
       return found;
@@ -282,7 +288,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
 
   async *list(stores: readonly string[]): AsyncGenerator<FormerSession> {
     await this.decided;
-    if (this.use === 'ignore' || !this.#hasStore || (await this.#isClosed(stores))) return;
+    if (this.use === 'ignore' || !this.#hasStore || (await this.#isCleared(stores))) return;
     try {
       await this.#readNote();
       yield* this.#scanOwn();
@@ -311,19 +317,19 @@ export class ConnectRedisSessions implements FormerStoreSessions {
       return;
     }
     // The keys stay until they expire, because nothing shows that all are this app's.
-    await this.#send(this.#closedKey(store), 'SET', '1', 'PX', String(closedMs)).catch((error) => {
+    await this.#send(this.#clearedKey(store), 'SET', '1', 'PX', String(clearedMs)).catch((error) => {
       if (!isDenial(error)) throw error;
     });
   }
 
-  #closedKey(store: string): string {
+  #clearedKey(store: string): string {
     return `${this.#parts.ownPrefix}cleared:${store}`;
   }
 
-  async #isClosed(stores: readonly string[]): Promise<boolean> {
+  async #isCleared(stores: readonly string[]): Promise<boolean> {
     if (this.use === 'share') return false;
     const ask = (store: string) =>
-      this.#send(this.#closedKey(store), 'GET').catch((error) => (isDenial(error) ? null : Promise.reject(error)));
+      this.#send(this.#clearedKey(store), 'GET').catch((error) => (isDenial(error) ? null : Promise.reject(error)));
     return (await Promise.all(stores.map(ask))).some(Boolean);
   }
 
