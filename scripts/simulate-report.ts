@@ -1,4 +1,4 @@
-import { formatTable } from '../packages/limpet/src/cli/terminal/layout.ts';
+import { formatTable } from '../packages/limpet/src/command/terminal/layout.ts';
 import { drawPanels } from '../packages/limpet/src/drill/compare/chart.ts';
 import type { Machine } from '../packages/limpet/src/drill/compare/usage.ts';
 import { expectMost } from '../test/placement/chance.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { flagOf, namesOf, optionNames } from '../packages/config/dist/options/options.js';
 import { commandGroups } from '../packages/limpet/dist/cli/cli.js';
-import { sessionIdAdvice } from '../packages/limpet/dist/cli/command-line/flag-values.js';
+import { sessionIdAdvice } from '../packages/limpet/dist/command/line/flag-values.js';
 import { faultTable } from '../packages/limpet/dist/drill/fault-kinds.js';
 import { cell, code } from './markdown-text.mjs';
 
@@ -42,7 +42,7 @@ const faultRows = Object.entries(faultTable).map(([kind, { means }]) => `| ${cod
 function formatCommand(command) {
   const { name, usage, summary, about, flags } = command;
   const rows = flags
-    .filter((one) => !isJson(one))
+    .filter((one) => !isJson(one) && !one.isHidden)
     .map(({ flag, placeholder, means }) => {
       const text = isFaultFlag(name, flag) ? 'Faults to inject, from the table below, separated by commas.' : means;
       return `| ${cell(code(`${flag} ${placeholder}`.trim()))} | ${cell(text)} |`;

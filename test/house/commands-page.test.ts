@@ -16,7 +16,7 @@ describe('the page of commands', () => {
       const section = page.split(`\n### limpet ${name}\n`)[1]?.split('\n##')[0];
       if (section === undefined) return [name];
       return flags
-        .filter(({ flag }) => flag !== '--json' && !new RegExp(`\`${flag}[ \`]`).test(section))
+        .filter(({ flag, isHidden }) => flag !== '--json' && !isHidden && !new RegExp(`\`${flag}[ \`]`).test(section))
         .map(({ flag }) => `${name} ${flag}`);
     });
     expect(missing).toEqual([]);

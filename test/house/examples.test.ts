@@ -1,7 +1,7 @@
 import { flagOf, namesOf, optionNames, options } from '@limpet/config';
 import { describe, expect, test } from 'vitest';
 import { commands, readCommandLine } from '../../packages/limpet/src/cli/cli.ts';
-import { parseCommand } from '../../packages/limpet/src/cli/command-line/shell-line.ts';
+import { parseCommand } from '../../packages/limpet/src/command/line/shell-line.ts';
 import { anchorsOf } from './markdown.ts';
 import { readSource } from './source-text.ts';
 import { isTest, readTree, repositoryRoot } from './tree.ts';

@@ -93,7 +93,7 @@ export function describeSurface(): ReadonlyMap<string, readonly string[]> {
     ],
     'access-log': types.describeType('packages/balancer/dist/telemetry/access-log.d.ts', 'AccessLogEntry'),
     errors: describeErrors(),
-    'exit-codes': types.describeType('packages/limpet/dist/cli/command-line/command.d.ts', 'ExitCode', 'exit code'),
+    'exit-codes': types.describeType('packages/limpet/dist/command/line/command.d.ts', 'ExitCode', 'exit code'),
   };
   types.close();
   return new Map(Object.entries(parts).map(([name, lines]) => [name, [...new Set(lines)].sort()]));

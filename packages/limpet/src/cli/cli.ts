@@ -2,14 +2,18 @@ import { existsSync } from 'node:fs';
 import type { OptionReader } from '@limpet/config';
 import { flagOf, namesOf, options } from '@limpet/config';
 import { type ErrorCode, LimpetError } from '@limpet/core';
+import { ownInstallation } from '../command/app/installation.ts';
+import { findSecondTest, openTestRunner } from '../command/deploy-test/test-runner.ts';
+import { type FlagKind, parseArguments } from '../command/line/arguments.ts';
+import type { Command, ExitCode, Invocation } from '../command/line/command.ts';
+import { clientOptions, connect, usageError } from '../command/line/command.ts';
+import { type CommandGroups, formatCommandHelp, formatHelp } from '../command/line/help.ts';
+import { adviseCommand, adviseWord } from '../command/line/other-spellings.ts';
+import { formatError, openScreen, printableLines, type Screen } from '../command/terminal/screen.ts';
+import { count } from '../command/terminal/units.ts';
 import { findAppTarget, findCheckTarget, findClusterTarget, type Target } from '../service/find-target.ts';
 import { becomeUser } from '../service/machine.ts';
 import { runAsUser } from '../service/run-as-user.ts';
-import { type FlagKind, parseArguments } from './command-line/arguments.ts';
-import type { Command, ExitCode, Invocation } from './command-line/command.ts';
-import { clientOptions, connect, usageError } from './command-line/command.ts';
-import { type CommandGroups, formatCommandHelp, formatHelp } from './command-line/help.ts';
-import { adviseCommand, adviseWord } from './command-line/other-spellings.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -30,11 +34,7 @@ import { start } from './commands/start.ts';
 import { dashboard, status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
-import { findSecondTest, openTestRunner } from './deploy/test-runner.ts';
-import { count } from './output/units.ts';
-import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
-import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
 
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, check, service],

@@ -130,7 +130,7 @@ function perform(kind: FaultKind, drill: FaultContext, status: Status): Promise<
     case 'supervisor':
       return killSupervisor(drill, status);
     case 'rolling':
-      return operate(drill, ['restart', '--rolling']);
+      return operate(drill, ['restart']);
     case 'scale': {
       const { length } = status.nodes;
       return operate(drill, ['scale', String(length + 1)], ['scale', String(length)]);

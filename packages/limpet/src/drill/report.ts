@@ -1,5 +1,5 @@
-import { count, formatWhole as whole } from '../cli/output/units.ts';
-import { formatMarkdownTable } from '../cli/terminal/layout.ts';
+import { formatMarkdownTable } from '../command/terminal/layout.ts';
+import { count, formatWhole as whole } from '../command/terminal/units.ts';
 import type { Percentiles } from './counters.ts';
 import { faultTable } from './fault-kinds.ts';
 import type { FaultRecord } from './faults.ts';

@@ -8,8 +8,8 @@ import { findAppProblems, planPools, readEnvFiles, refuseProblems, resolveOption
 import type { Repository } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../cli/auto-restart/auto-restart.ts';
-import { resolveApp } from '../cli/start/app-command.ts';
 import { assertPlatform, openPlanner, type StartRequest, withoutKnown } from '../cli/start/plan-start.ts';
+import { resolveApp } from '../command/app/app-command.ts';
 
 export type { ClusterEvent, DeathReport, Status } from '@limpet/supervisor';
 

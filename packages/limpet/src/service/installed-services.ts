@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import type { Invocation } from '../cli/command-line/command.ts';
-import { formatCommand } from '../cli/command-line/shell-line.ts';
-import type { TestCommand } from '../cli/deploy/test-runner.ts';
+import type { TestCommand } from '../command/deploy-test/test-runner.ts';
+import type { Invocation } from '../command/line/command.ts';
+import { formatCommand } from '../command/line/shell-line.ts';
 import { serviceError } from './machine.ts';
 
 /** What `limpet service install` was asked for. Its units have its name. */

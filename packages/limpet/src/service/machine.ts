@@ -1,7 +1,7 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
-import { formatCommand } from '../cli/command-line/shell-line.ts';
+import { formatCommand } from '../command/line/shell-line.ts';
 import { redirectFileCalls, UserProcess } from './user-process.ts';
 
 export interface Account {

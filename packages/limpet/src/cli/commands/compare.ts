@@ -3,10 +3,10 @@ import { basename, dirname, extname, join } from 'node:path';
 import type { OptionName } from '@limpet/config';
 import { loadSettings } from '@limpet/config';
 import { didYouMean } from '@limpet/core';
+import type { Command, Invocation } from '../../command/line/command.ts';
+import { flag, jsonFlag } from '../../command/line/command.ts';
 import type { ComparePlan } from '../../drill/compare/run.ts';
 import { type BenchmarkSetup, rowNames } from '../../drill/compare/setup.ts';
-import type { Command, Invocation } from '../command-line/command.ts';
-import { flag, jsonFlag } from '../command-line/command.ts';
 import {
   describeNumbers,
   interruption,

@@ -1,5 +1,5 @@
 import { flagOf, namesOf, optionNames, options } from '@limpet/config';
-import { type Command, clientOptions, usageError } from '../command-line/command.ts';
+import { type Command, clientOptions, usageError } from '../../command/line/command.ts';
 
 /** `commands` is a function because the list includes this command. */
 export const completionOf = (commands: () => readonly Command[]): Command => ({
@@ -120,7 +120,11 @@ esac
 }
 
 const flagsOf = ({ flags, options: own }: Command): string =>
-  [...flags.map(({ flag }) => flag), ...own.flatMap(namesOf).map(flagOf), '--help'].join(' ');
+  [
+    ...flags.flatMap(({ flag, isHidden }) => (isHidden ? [] : flag)),
+    ...own.flatMap(namesOf).map(flagOf),
+    '--help',
+  ].join(' ');
 
 /** The word after one of these flags is its value, not a node. */
 const valueFlags = (commands: readonly Command[]): readonly string[] => [

@@ -13,12 +13,12 @@ import {
   type Settings,
   tlsPairs,
 } from '@limpet/config';
+import { resolveApp } from '../../command/app/app-command.ts';
+import { chooseInstallation, ownInstallation } from '../../command/app/installation.ts';
+import { type Command, flag, jsonFlag, withAppOfFile } from '../../command/line/command.ts';
+import { formatTable } from '../../command/terminal/layout.ts';
 import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
-import { type Command, flag, jsonFlag, withAppOfFile } from '../command-line/command.ts';
-import { resolveApp } from '../start/app-command.ts';
-import { chooseInstallation, ownInstallation } from '../start/installation.ts';
 import { findStartProblems } from '../start/plan-start.ts';
-import { formatTable } from '../terminal/layout.ts';
 
 export const check: Command = {
   name: 'check',

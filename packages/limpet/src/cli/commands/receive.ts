@@ -3,6 +3,8 @@ import { userInfo } from 'node:os';
 import { dirname } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { refuseProblems } from '@limpet/config';
+import { readTestCommand, testTimeoutFlag } from '../../command/deploy-test/test-runner.ts';
+import { type Command, flag, type Invocation, usageError } from '../../command/line/command.ts';
 import { realOf } from '../../service/changes.ts';
 import { deployPush } from '../../service/push/deploy-push.ts';
 import { ignoreSignals, lockPushes } from '../../service/push/push-lock.ts';
@@ -10,8 +12,6 @@ import { commitOf } from '../../service/push/release-record.ts';
 import { testRelease } from '../../service/push/release-test.ts';
 import { GitRepository } from '../../service/push/repository.ts';
 import { PushSite } from '../../service/push/site.ts';
-import { type Command, flag, type Invocation, usageError } from '../command-line/command.ts';
-import { readTestCommand, testTimeoutFlag } from '../deploy/test-runner.ts';
 
 const branch = 'refs/heads/main';
 

@@ -1,11 +1,11 @@
 import { findFailedMainNode, verdicts } from '@limpet/core';
+import { clientCommand, connect, findRunDir, jsonFlag, printResult, usageError } from '../../command/line/command.ts';
+import { readNode } from '../../command/line/flag-values.ts';
+import { describeMove, runToCompletion } from '../../command/line/long-running-command.ts';
+import { adviseWord } from '../../command/line/other-spellings.ts';
+import { count } from '../../command/terminal/units.ts';
 import { findUpgradeWarnings } from '../../service/upgrade-advice.ts';
-import { clientCommand, connect, findRunDir, jsonFlag, printResult, usageError } from '../command-line/command.ts';
-import { readNode } from '../command-line/flag-values.ts';
-import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
-import { adviseWord } from '../command-line/other-spellings.ts';
 import { formatReload, isLeftSetting } from '../output/format-events.ts';
-import { count } from '../output/units.ts';
 
 export const restart = clientCommand({
   name: 'restart',
@@ -21,6 +21,7 @@ export const restart = clientCommand({
       kind: 'switch',
       placeholder: '',
       means: 'Changes nothing: without a node, the command restarts all nodes anyway.',
+      isHidden: true,
     },
     jsonFlag,
   ],

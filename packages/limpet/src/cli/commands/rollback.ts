@@ -1,13 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { verdicts } from '@limpet/core';
-import { realOf } from '../../service/changes.ts';
-import { readServices, stateFolderOf } from '../../service/installed-services.ts';
-import { serviceError } from '../../service/machine.ts';
-import { describeRelease, restorePrevious } from '../../service/push/previous-release.ts';
-import { commitOf } from '../../service/push/release-record.ts';
-import { GitRepository } from '../../service/push/repository.ts';
-import { PushSite } from '../../service/push/site.ts';
+import { foldersFrom } from '../../command/app/app-file.ts';
 import {
   clientCommand,
   connect,
@@ -17,9 +11,15 @@ import {
   jsonFlag,
   printResult,
   usageError,
-} from '../command-line/command.ts';
-import { runToCompletion } from '../command-line/long-running-command.ts';
-import { foldersFrom } from '../start/app-file.ts';
+} from '../../command/line/command.ts';
+import { runToCompletion } from '../../command/line/long-running-command.ts';
+import { realOf } from '../../service/changes.ts';
+import { readServices, stateFolderOf } from '../../service/installed-services.ts';
+import { serviceError } from '../../service/machine.ts';
+import { describeRelease, restorePrevious } from '../../service/push/previous-release.ts';
+import { commitOf } from '../../service/push/release-record.ts';
+import { GitRepository } from '../../service/push/repository.ts';
+import { PushSite } from '../../service/push/site.ts';
 import { describeWait } from './deploy.ts';
 
 export const rollback = clientCommand({

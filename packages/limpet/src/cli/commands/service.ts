@@ -1,4 +1,7 @@
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
+import { testTimeoutFlag } from '../../command/deploy-test/test-runner.ts';
+import { type Command, flag, type Invocation, usageError } from '../../command/line/command.ts';
+import { formatCommand } from '../../command/line/shell-line.ts';
 import { findKeysFile } from '../../service/account.ts';
 import { warnOfBlockedRenewals } from '../../service/https/certbot-advice.ts';
 import { listHttpRenewals } from '../../service/https/certbot-files.ts';
@@ -11,9 +14,6 @@ import { describeOwnFiles } from '../../service/own-files.ts';
 import { findInstalled, listBackupPaths, planService } from '../../service/plan-service.ts';
 import { filesOf, type ServicePlan } from '../../service/service-files.ts';
 import { adviseUpgrade, findUpgradeWarnings } from '../../service/upgrade-advice.ts';
-import { type Command, flag, type Invocation, usageError } from '../command-line/command.ts';
-import { formatCommand } from '../command-line/shell-line.ts';
-import { testTimeoutFlag } from '../deploy/test-runner.ts';
 
 export const service: Command = {
   name: 'service',

@@ -1,10 +1,10 @@
 import { type AffinitySource, defaultPool, nodePool } from '@limpet/core';
 import type { FollowedSession, WhyPinned, WhyResult } from '@limpet/supervisor';
-import { clientCommand, connect, flag, jsonFlag, printResult } from '../command-line/command.ts';
-import { readSecretArgument, sessionIdAdvice } from '../command-line/flag-values.ts';
+import { clientCommand, connect, flag, jsonFlag, printResult } from '../../command/line/command.ts';
+import { readSecretArgument, sessionIdAdvice } from '../../command/line/flag-values.ts';
+import { formatTable } from '../../command/terminal/layout.ts';
+import { ago, count, formatWhole } from '../../command/terminal/units.ts';
 import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
-import { ago, count, formatWhole } from '../output/units.ts';
-import { formatTable } from '../terminal/layout.ts';
 
 const noSessionCreated =
   'This cookie selects a node, but no session has its id: Limpet can create one only for an app that uses session(), and not in sealed cookies. Sign in and use the cookie that the app sets: docs/load-tests.md shows how.';

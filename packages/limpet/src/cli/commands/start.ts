@@ -11,13 +11,18 @@ import {
   refuseProblems,
 } from '@limpet/config';
 import { attempt } from '@limpet/core';
+import { resolveApp } from '../../command/app/app-command.ts';
+import { readManifest } from '../../command/app/app-file.ts';
+import { ownInstallation } from '../../command/app/installation.ts';
+import { scriptsOf } from '../../command/app/npm-scripts.ts';
+import { resolveLink } from '../../command/app/release-link.ts';
+import type { Command, ExitCode, Invocation } from '../../command/line/command.ts';
+import { findRunDir, usageError, withAppOfFile } from '../../command/line/command.ts';
+import { isJournal } from '../../command/terminal/journal.ts';
+import { LineWriter } from '../../command/terminal/line-writer.ts';
 import { consumeEndpoint } from '../../drill/endpoint.ts';
 import { packageFiles } from '../../package-files.ts';
 import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
-import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
-import { findRunDir, usageError, withAppOfFile } from '../command-line/command.ts';
-import { runCluster } from '../command-line/run-cluster.ts';
-import { countPassedSockets } from '../command-line/systemd.ts';
 import {
   type ClusterLog,
   filterByLevel,
@@ -30,14 +35,9 @@ import { withLogFile } from '../output/file-log.ts';
 import { type NodeNoteFacts, suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
-import { resolveApp } from '../start/app-command.ts';
-import { readManifest } from '../start/app-file.ts';
-import { ownInstallation } from '../start/installation.ts';
-import { scriptsOf } from '../start/npm-scripts.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
-import { resolveLink } from '../start/release-link.ts';
-import { isJournal } from '../terminal/journal.ts';
-import { LineWriter } from '../terminal/line-writer.ts';
+import { runCluster } from '../start/run-cluster.ts';
+import { countPassedSockets } from '../start/systemd.ts';
 
 export const start: Command = {
   name: 'start',

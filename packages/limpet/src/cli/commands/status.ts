@@ -1,13 +1,13 @@
 import { LimpetError } from '@limpet/core';
 import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
+import { clientCommand, connect, findRunDir, printResult } from '../../command/line/command.ts';
+import { formatTable } from '../../command/terminal/layout.ts';
+import { formatError } from '../../command/terminal/screen.ts';
+import { ago, count, formatAge, formatShare } from '../../command/terminal/units.ts';
 import { findUpgradeWarnings } from '../../service/upgrade-advice.ts';
-import { clientCommand, connect, findRunDir, printResult } from '../command-line/command.ts';
 import { ownSessionsText } from '../output/format-banner.ts';
 import { formatPools, formatVersions } from '../output/format-pools.ts';
 import { formatSessionLog } from '../output/format-sessions.ts';
-import { ago, count, formatAge, formatShare } from '../output/units.ts';
-import { formatTable } from '../terminal/layout.ts';
-import { formatError } from '../terminal/screen.ts';
 
 export const status = clientCommand({
   name: 'status',

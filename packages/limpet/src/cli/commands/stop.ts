@@ -1,8 +1,8 @@
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { clientCommand, findRunDir, type Invocation } from '../command-line/command.ts';
+import { clientCommand, findRunDir, type Invocation } from '../../command/line/command.ts';
+import { count } from '../../command/terminal/units.ts';
 import { formatPersistence, formatSavedIn } from '../output/format-events.ts';
-import { count } from '../output/units.ts';
 
 export const stop = clientCommand({
   name: 'stop',

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { flagOf, namesOf, type OptionName } from '@limpet/config';
+import { resolveAppFile } from '../../command/app/app-file.ts';
+import { type CommandFlag, flag, type Invocation } from '../../command/line/command.ts';
 import { packageFiles } from '../../package-files.ts';
-import { type CommandFlag, flag, type Invocation } from '../command-line/command.ts';
-import { resolveAppFile } from '../start/app-file.ts';
 
 // What `limpet drill` and `limpet compare` share: both start a cluster of their own and put it under load.
 

@@ -1,8 +1,10 @@
 import { type LimpetError, type LogLevel, printable, unreachable } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { wrap } from '../terminal/layout.ts';
-import type { LineWriter } from '../terminal/line-writer.ts';
-import { formatError, ProgressLine, type Screen } from '../terminal/screen.ts';
+import { wrap } from '../../command/terminal/layout.ts';
+import type { LineWriter } from '../../command/terminal/line-writer.ts';
+import { formatOutput } from '../../command/terminal/log-entries.ts';
+import { formatError, ProgressLine, type Screen } from '../../command/terminal/screen.ts';
+import { ms } from '../../command/terminal/units.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import {
   formatBriefReason,
@@ -12,9 +14,7 @@ import {
   formatReload,
   formatTakeover,
 } from './format-events.ts';
-import { formatOutput } from './log-entries.ts';
 import { StartProgress } from './start-progress.ts';
-import { ms } from './units.ts';
 
 /** Logs cluster events as text or JSON. Events never contain cookies or session ids. */
 export interface ClusterLog {

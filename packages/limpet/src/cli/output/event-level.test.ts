@@ -1,8 +1,8 @@
 import type { ClusterEvent } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
+import { formatBalancerLogLine, parseBalancerLogLine } from '../../command/terminal/log-entries.ts';
 import type { ClusterLog } from './cluster-log.ts';
 import { filterByLevel } from './cluster-log.ts';
-import { formatBalancerLogLine, parseBalancerLogLine } from './log-entries.ts';
 
 const events: readonly ClusterEvent[] = [
   { kind: 'stopping' },

@@ -1,5 +1,5 @@
 import type { AppSessions } from '@limpet/core';
-import { count } from './units.ts';
+import { count } from '../../command/terminal/units.ts';
 
 /** What decides the notes on the number of nodes. */
 export interface NodeNoteFacts {

@@ -1,7 +1,7 @@
 import { flagOf, formatValue, namesOf, type OptionName, options } from '@limpet/config';
 import type { ClusterEvent, DeathReport } from '@limpet/supervisor';
+import { count, formatAge, formatWhole, ms } from '../../command/terminal/units.ts';
 import { ownSessionsText } from './format-banner.ts';
-import { count, formatAge, formatWhole, ms } from './units.ts';
 
 /** The log line for a node's death. */
 export function formatDeath(death: DeathReport): string {

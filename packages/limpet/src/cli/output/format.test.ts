@@ -1,12 +1,12 @@
 import type { DeathReport } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
+import { formatOutput } from '../../command/terminal/log-entries.ts';
+import { ms } from '../../command/terminal/units.ts';
 import { formatPause, formatResume } from '../commands/signals.ts';
 import { formatStatus } from '../commands/status.ts';
 import { openPrettyLog } from './cluster-log.ts';
 import { formatBanner, formatReady, suggestCommands } from './format-banner.ts';
 import { formatDeath, formatKill, formatReason } from './format-events.ts';
-import { formatOutput } from './log-entries.ts';
-import { ms } from './units.ts';
 
 const facts = {
   version: '0.1.0',

@@ -1,8 +1,8 @@
 import type { LogLevel } from '@limpet/core';
-import { priorityPrefixes } from '../terminal/journal.ts';
-import type { LineWriter } from '../terminal/line-writer.ts';
+import { priorityPrefixes } from '../../command/terminal/journal.ts';
+import type { LineWriter } from '../../command/terminal/line-writer.ts';
+import { type OutputEntry, parseOutputEntry } from '../../command/terminal/log-entries.ts';
 import { type ClusterLog, levelOf } from './cluster-log.ts';
-import { type OutputEntry, parseOutputEntry } from './log-entries.ts';
 
 /** An app that is written for the journal begins a line with its priority. */
 const ownPriorityPattern = /^<[0-7]>/;

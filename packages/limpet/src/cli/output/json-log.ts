@@ -1,7 +1,8 @@
 import { printable } from '@limpet/core';
 import pino from 'pino';
-import type { LineWriter } from '../terminal/line-writer.ts';
-import { withTypedCommands } from '../terminal/typed-commands.ts';
+import type { LineWriter } from '../../command/terminal/line-writer.ts';
+import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '../../command/terminal/log-entries.ts';
+import { withTypedCommands } from '../../command/terminal/typed-commands.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
 import { explainNodes, explainUnservedPort, type NodeNoteFacts } from './format-banner.ts';
 import {
@@ -12,7 +13,6 @@ import {
   formatReload,
   formatTakeover,
 } from './format-events.ts';
-import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from './log-entries.ts';
 
 /** One JSON object per line, without control characters. With `hasTime` false, the caller gives each line its time. */
 export function createJsonLogger(destination: pino.DestinationStream, hasTime = true): pino.Logger {

@@ -1,8 +1,8 @@
 import { basename } from 'node:path';
 import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
+import { count, formatAge, formatTimeLeft } from '../../command/terminal/units.ts';
 import { countNodes } from './format-banner.ts';
-import { count, formatAge, formatTimeLeft } from './units.ts';
 
 /** A start that takes longer prints its progress. */
 const printMs = 1_000;

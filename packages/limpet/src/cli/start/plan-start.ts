@@ -13,9 +13,9 @@ import {
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import { preloadEntry } from '@limpet/worker/entry';
+import type { AppCommand } from '../../command/app/app-command.ts';
+import { chooseInstallation, ownInstallation } from '../../command/app/installation.ts';
 import { packageFiles } from '../../package-files.ts';
-import type { AppCommand } from './app-command.ts';
-import { chooseInstallation, ownInstallation } from './installation.ts';
 
 export interface StartRequest {
   readonly settings: Settings;

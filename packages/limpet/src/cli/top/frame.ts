@@ -1,9 +1,9 @@
 import { printable } from '@limpet/core';
 import type { Happening, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
+import { fitLines, wrap } from '../../command/terminal/layout.ts';
+import type { Screen } from '../../command/terminal/screen.ts';
+import { count, formatAge, ms } from '../../command/terminal/units.ts';
 import { formatPools } from '../output/format-pools.ts';
-import { count, formatAge, ms } from '../output/units.ts';
-import { fitLines, wrap } from '../terminal/layout.ts';
-import type { Screen } from '../terminal/screen.ts';
 
 type SpanStyle = Parameters<Screen['paint']>[0];
 /** Text, and how it is painted. */

@@ -1,5 +1,5 @@
-import { formatWhole as whole } from '../../cli/output/units.ts';
-import { formatMarkdownTable, formatTable } from '../../cli/terminal/layout.ts';
+import { formatMarkdownTable, formatTable } from '../../command/terminal/layout.ts';
+import { formatWhole as whole } from '../../command/terminal/units.ts';
 import { drawPanels } from './chart.ts';
 import type { ComparePlan, CompareRow } from './run.ts';
 import type { Machine } from './usage.ts';

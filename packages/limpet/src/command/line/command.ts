@@ -13,6 +13,8 @@ export interface CommandFlag {
   /** Empty for a switch. */
   readonly placeholder: string;
   readonly means: string;
+  /** Scripts may still give it, but it does nothing, so help and manual leave it out. */
+  readonly isHidden?: true;
 }
 
 export interface Invocation {

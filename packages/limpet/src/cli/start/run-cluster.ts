@@ -2,15 +2,15 @@ import { closeSync, openSync } from 'node:fs';
 import type { Config } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
+import type { ExitCode } from '../../command/line/command.ts';
+import type { Screen } from '../../command/terminal/screen.ts';
+import { messageOf } from '../../command/terminal/units.ts';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';
 import { isUnsaved, type StdoutLog } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
 import { hintWhenNotReady } from '../output/start-progress.ts';
-import { messageOf } from '../output/units.ts';
-import type { StartPlanner, StartRequest } from '../start/plan-start.ts';
-import type { Screen } from '../terminal/screen.ts';
-import type { ExitCode } from './command.ts';
+import type { StartPlanner, StartRequest } from './plan-start.ts';
 import { notifyReady } from './systemd.ts';
 
 export type SignalAction =

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { scriptsOf } from '../start/npm-scripts.ts';
+import { scriptsOf } from '../app/npm-scripts.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -8,7 +8,7 @@ import { basename, delimiter, dirname, join, relative, resolve } from 'node:path
 import type { ReleaseLink } from '@limpet/config';
 import { decodeText } from '@limpet/config';
 import { didYouMean, LimpetError } from '@limpet/core';
-import { formatCommand, parseCommand, splitCommands } from '../command-line/shell-line.ts';
+import { formatCommand, parseCommand, splitCommands } from '../line/shell-line.ts';
 import {
   type AppFile,
   findFile,

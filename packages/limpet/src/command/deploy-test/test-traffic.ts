@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { count } from '../output/units.ts';
+import { count } from '../terminal/units.ts';
 
 const redirectStatuses: readonly number[] = [301, 302, 303, 307, 308];
 

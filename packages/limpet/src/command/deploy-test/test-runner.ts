@@ -2,8 +2,8 @@ import { type SpawnOptions, spawn } from 'node:child_process';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { duration } from '@limpet/config';
-import { flag, type Invocation, usageError } from '../command-line/command.ts';
-import { readFlag } from '../command-line/flag-values.ts';
+import { flag, type Invocation, usageError } from '../line/command.ts';
+import { readFlag } from '../line/flag-values.ts';
 
 /*
  * The runner is a shell that runs the command of `--test` as the caller. It starts before Limpet gives up root's rights, and its link may

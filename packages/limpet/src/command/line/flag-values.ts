@@ -4,8 +4,8 @@ import { text as readAll } from 'node:stream/consumers';
 import { explainBareTime, type OptionReader, readEnvFile, whole } from '@limpet/config';
 import { type PinTarget, parseNodeId } from '@limpet/core';
 import type { Status, UpstreamStatus } from '@limpet/supervisor';
-import { resolveApp } from '../start/app-command.ts';
-import { findReleaseLink } from '../start/release-link.ts';
+import { resolveApp } from '../app/app-command.ts';
+import { findReleaseLink } from '../app/release-link.ts';
 import { type CommandFlag, connect, flag, type Invocation, usageError } from './command.ts';
 
 /** Parses the flag like a cluster option, or returns `byDefault` if it is absent. Throws LIMPET_USAGE. */

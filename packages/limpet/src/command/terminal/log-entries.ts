@@ -1,5 +1,5 @@
 import { type LogLevel, printable } from '@limpet/core';
-import type { Screen } from '../terminal/screen.ts';
+import type { Screen } from './screen.ts';
 import { count } from './units.ts';
 
 export interface BalancerLogLine {

@@ -49,9 +49,9 @@ function formatPage(command: Command, width: number, form: 'short' | 'usual' | '
   const entryOf = (name: OptionName): HelpEntry =>
     form === 'usual' && clientOptions.includes(name) ? summarizeOption(name) : describeOption(name);
   const entries: readonly HelpEntry[] = [
-    ...command.flags.map(
-      ({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means],
-    ),
+    ...command.flags
+      .filter(({ isHidden }) => !isHidden)
+      .map(({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means]),
     ...(isShort ? (command.commonOptions ?? command.options).map(summarizeOption) : command.options.map(entryOf)),
     isShort ? ['--help all', 'Shows all options and examples in full.'] : ['-h, --help', 'Shows this text.'],
   ];

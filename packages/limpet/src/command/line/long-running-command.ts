@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, Status } from '@limpet/supervisor';
-import { formatTimeLeft, ms } from '../output/units.ts';
 import { printableLines } from '../terminal/screen.ts';
+import { formatTimeLeft, ms } from '../terminal/units.ts';
 import { connect, type Invocation, printResult } from './command.ts';
 
 /** Interval for polling the cluster's status. */

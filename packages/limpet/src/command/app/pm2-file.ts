@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { decodeText } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { formatCommand } from '../command-line/shell-line.ts';
+import { formatCommand } from '../line/shell-line.ts';
 
 /** The endings by which pm2 tells its own files from apps, and the usual names. */
 const namePattern = /\.(?:json5?|ya?ml|config\.[cm]?js)$|^(?:ecosystem|pm2)\b.*\.[cm]?js$/i;
