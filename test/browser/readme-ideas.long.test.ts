@@ -108,7 +108,7 @@ test("replica: a killed node's sessions spread over all other nodes, and return 
   const chosen = await openDashboard(cluster);
   await chosen.locator('.map .caption').first().click();
   await expect.poll(() => chosen.locator('.chosen text').first().textContent(), eventually).toMatch(/^≈\d+$/);
-  await run(cluster, replica?.commands[0] ?? '');
+  await run(cluster, replica?.command ?? '');
   await expectText(dashboard, '.story h2', `n1 died, its ${sessions} sessions survived`);
   await expectText(dashboard, '.took', /^\d+ to n2\s+\d+ to n3\s+\d+ to n4$/);
   await expectText(dashboard, '.timeline', new RegExp(`${sessions} sessions moved from n2 \\(\\d+\\), .* to n1\n`));
@@ -130,7 +130,7 @@ test('federation: a scale, a drain and a return show exactly what each node has 
     return badges;
   };
 
-  const scaled = await expectGains(federation?.commands[0] ?? '');
+  const scaled = await expectGains(federation?.command ?? '');
   expect([scaled.n5?.[0], scaled.n6?.[0]]).toEqual(['+', '+']);
   await expectText(dashboard, '.timeline', /\d+ sessions moved from n1 \(\d+\), .* to n[56]/);
   await expectText(dashboard, '.legend', 'sessions gained or given up since');
@@ -155,8 +155,7 @@ test('bloat: the session grows, is named with its attribute, is whole after a re
   expect(bloat?.seen).toMatch(/"Grow it".*`ballast`.*1 MiB/);
   for (let presses = 0; presses < 3; presses += 1) await press(page, 'Grow it');
   await expectText(page, '[data-size]', /^7\d\d\.\d KiB$/);
-  const [, hash] =
-    /attributes\n(\w+) +n\d +78\d,\d+ +ballast 78/.exec(await run(cluster, bloat?.commands[0] ?? '')) ?? [];
+  const [, hash] = /attributes\n(\w+) +n\d +78\d,\d+ +ballast 78/.exec(await run(cluster, bloat?.command ?? '')) ?? [];
   await expectText(dashboard, '.heavy li:first-child', new RegExp(`${hash}.*768.0 KiB in ballast`, 's'));
   await expectTidy(dashboard, 'bloat-dashboard');
 
@@ -173,12 +172,12 @@ test('bloat: the session grows, is named with its attribute, is whole after a re
 test('canary: new visitors get either version, one browser can see both, and a promotion ends it', async () => {
   const cluster = await startDemo('npm start', 2);
   const page = await signIn(cluster);
-  await run(cluster, canary?.commands[0] ?? '');
+  await run(cluster, canary?.command ?? '');
   const seesCanary = async (visitor: Page): Promise<boolean> => (await textOf(visitor, 'footer')).includes('app v2');
   const seen = new Set<boolean>();
   await waitUntil(async () => seen.add(await seesCanary(await signIn(cluster))).size === 2, { what: 'both versions' });
 
-  const [link = '', promote = ''] = canary?.further ?? [];
+  const [link, promote] = ['npm run canary -- link --to v2', 'npm run canary -- promote v2'];
   for (const version of ['v2', 'v1', 'v2']) {
     await page.goto(/http:\S+/.exec(await run(cluster, link.replace('v2', version)))?.[0] ?? '');
     await page.reload();
@@ -201,14 +200,14 @@ async function pressKill(page: Page, cluster: SpawnedCluster): Promise<string> {
 }
 
 test.each([
-  ['Redis', startRedis, 0],
-  ['memcached', startMemcached, 1],
+  ['Redis', startRedis, 'redis'],
+  ['memcached', startMemcached, 'memcached'],
 ] as const)(
   'repository: the page and the dashboard name %s, and a session survives a kill',
-  async (name, start, at) => {
+  async (name, start, scheme) => {
     const server = await start();
     onTestFinished(() => server.stop());
-    const cluster = await startDemo(`${repository?.commands[at]}:${server.port}`, 2);
+    const cluster = await startDemo(`${repository?.command.replace('redis', scheme)}:${server.port}`, 2);
     const [page, dashboard] = [await signIn(cluster), await openDashboard(cluster)];
     await expectText(page, '.cluster', `Your session is in ${name}`);
     await expectText(dashboard, '.legend', new RegExp(`Sessions are in ${name} \\(.*:${server.port}`));
@@ -226,7 +225,7 @@ test.each([
 );
 
 test('no state: any node serves, the page shows the size of the cookie, and the button kills the node that it names', async () => {
-  const cluster = await startDemo(noState?.commands[0] ?? '', 4);
+  const cluster = await startDemo(noState?.command ?? '', 4);
   const [page, dashboard] = [await signIn(cluster), await openDashboard(cluster)];
   const { name, value } = (await page.context().cookies()).find((one) => one.name === 'JSESSIONID') ?? {};
   const size = `${name}=${value}`.length.toLocaleString('en');

@@ -8,8 +8,9 @@ import { waitUntil } from '../support/wait-until.ts';
 
 /** The rows of the README's table of ideas, run as they are written. Only the ports differ, and under a store the number of nodes. */
 
-const commands = ideas.flatMap((idea) => idea.commands);
-const [kill = '', scale = '', top = '', canary = '', redis = '', memcached = '', sealed = ''] = commands;
+const commands = ideas.map((idea) => idea.command);
+const [kill = '', scale = '', top = '', canary = '', redis = '', sealed = ''] = commands;
+const memcached = redis.replace('redis://', 'memcached://');
 
 const pages = ['/overview', '/balance', '/transactions', '/transfer', '/preferences'];
 
@@ -54,7 +55,7 @@ async function useEveryPage(cluster: SpawnedCluster, { survivesKill = true } = {
 
 describe("the README's ideas", () => {
   test('have no command that these tests leave out', () => {
-    expect([ideas.length, commands.length]).toEqual([6, 7]);
+    expect(commands).toEqual(Array(6).fill(expect.stringMatching(/^npm /)));
   });
 
   test('show a kill, more nodes, the largest session and a canary on the running demo', async () => {

@@ -6,12 +6,10 @@ import { repositoryRoot } from '../../house/tree.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../cluster.ts';
 import { runCommand } from '../command.ts';
 
-const commandsIn = (cell = ''): string[] => [...cell.matchAll(/`(npm [^`]+)`/g)].map(([, one = '']) => one);
-
-/** The rows of the README's table of ideas. `further`: the commands in the column "what you see". */
-export const ideas = tableUnder(readFileSync(join(repositoryRoot, 'README.md'), 'utf8'), '## Six ideas to try')
+/** The rows of the README's table of things to try. */
+export const ideas = tableUnder(readFileSync(join(repositoryRoot, 'README.md'), 'utf8'), '## Six things to try')
   .slice(2)
-  .map(([, command, seen = '']) => ({ commands: commandsIn(command), seen, further: commandsIn(seen) }));
+  .map(([, cell = '', seen = '']) => ({ command: /^`(npm [^`]+)`$/.exec(cell)?.[1] ?? '', seen }));
 
 /** Runs a command that starts the demo, on free ports. */
 export function startDemo(command: string, nodes: number): Promise<SpawnedCluster> {
