@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { environmentOf, flagOf, optionNames, options, resolveOptions } from '@limpet/config';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { formatCommandHelp, formatHelp, screenLines } from '../command/line/help.ts';
 import { commandGroups, commands, readCommandLine } from './cli.ts';
-import { formatCommandHelp, formatHelp, screenLines } from './command-line/help.ts';
 
 const bin = fileURLToPath(new URL('../../bin/limpet.js', import.meta.url));
 const built = existsSync(fileURLToPath(new URL('../../dist/cli/cli.js', import.meta.url)));
@@ -29,7 +29,7 @@ function limpet(...args: string[]) {
 }
 
 test('prints the version and the help on standard output, and exits 0', () => {
-  expect(limpet('--version')).toEqual({ status: 0, stdout: '0.9.0\n', stderr: '' });
+  expect(limpet('--version')).toEqual({ status: 0, stdout: '0.10.0\n', stderr: '' });
   const { status, stdout, stderr } = limpet();
   expect([status, stderr]).toEqual([0, '']);
   for (const { name } of commands) expect(stdout).toContain(`\n  ${name} `);
