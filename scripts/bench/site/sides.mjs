@@ -30,7 +30,10 @@ function planNginx(port, folder, limpetPort) {
     .replace(/\S+privkey\.pem/, key);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const main = `${process.getuid() === 0 ? 'user root;' : ''} daemon off; worker_processes 1; pid pid; events {}`;
-  writeFileSync(join(folder, 'nginx.conf'), asSiteServer(`${main} http { access_log off; ${paths.join(' ')} ${servers} }`));
+  writeFileSync(
+    join(folder, 'nginx.conf'),
+    asSiteServer(`${main} http { access_log off; ${paths.join(' ')} ${servers} }`),
+  );
   return nginxArguments('nginx.conf');
 }
 
