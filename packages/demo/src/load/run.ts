@@ -60,7 +60,8 @@ export async function runLoad(options: LoadOptions, url: string, control: LoadCo
       lastResponseAt = Date.now();
     });
     instance.on('tick', () => {
-      const time = `${Math.floor((performance.now() - startedAt) / 1000)} of ${options.duration} s`;
+      const passed = Math.floor((performance.now() - startedAt) / 1000);
+      const time = passed > options.duration ? `${passed} s` : `${passed} of ${options.duration} s`;
       onProgress?.(`${time}: ${tally.requests} requests, ${tally.errors} errors, ${tally.lost} lost`);
     });
     onStop?.(() => instance.stop());
