@@ -39,10 +39,12 @@ describe('a field that a response repeats', () => {
     ['ETag', ['"a"', '"a"'], ['"a"']],
     ['Retry-After', ['5', '5'], ['5']],
     ['Expires', ['Thu, 01 Jan 1970 00:00:00 GMT', '0'], ['Thu, 01 Jan 1970 00:00:00 GMT']],
-    ['Content-Type', ['text/plain', 'text/html'], ['text/html']],
+    ['Content-Type', ['text/html', 'text/html'], ['text/html']],
+    ['Content-Type', ['text/html; charset=utf-8', 'text/html'], ['text/html; charset=utf-8, text/html']],
+    ['Link', ['</a>', '</b>'], ['</a>, </b>']],
     ['Content-Language', ['de', 'en'], ['de, en']],
-    ['Strict-Transport-Security', ['max-age=9', 'max-age=9'], ['max-age=9', 'max-age=9']],
-    ['Content-Disposition', ['inline', 'inline', 'inline'], ['inline', 'inline', 'inline']],
+    ['Strict-Transport-Security', ['max-age=9', 'max-age=9'], ['max-age=9']],
+    ['Content-Disposition', ['inline', 'inline', 'inline'], ['inline']],
   ])('keeps its meaning: %s with %j', async (name, values, expected) => {
     expect(await relayed(name, values)).toEqual(expected);
   });
