@@ -121,7 +121,7 @@ describe('a new machine with Caddy', () => {
       await host.run(`${reload}\n${changeFlag}`);
     });
     expect(await host.run('systemctl show -p ExecStart shop')).toMatch(
-      /app\.mjs --preset=production .* --session-sync=1s/,
+      /app\.mjs --trust-proxy=loopback --preset=production .* --session-sync=1s/,
     );
     expect(await visit(host)).toBe('visit 4');
   });
