@@ -1,5 +1,4 @@
-// The settings of each side of docs/comparison.md, by its name. A side has the same ones in every benchmark, and the README compares
-// `Limpet+limit` with `nginx+limit`. Each function takes `more`, which raises the limits for an app whose pages wait for a database.
+// The settings of each side of docs/comparison.md, by its name. Each function takes `more`, which raises the limits for an app whose pages wait for a database.
 import { startHaproxy, startNginx } from './proxies/contenders.mjs';
 
 /** The requests that a worker of Limpet gets at a time, and how long further ones wait. */

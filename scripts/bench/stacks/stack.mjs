@@ -42,7 +42,7 @@ const allLoads = {
 /** The lines of a cart, by the size of its JSON. */
 const linesByKb = { 0.3: 3, 3: 30, 21: 200, 210: 2_000 };
 
-/** The peer of the README, and the one that needs the least CPU time. */
+/** The peer of the comparison, and the one that needs the least CPU time. */
 const peerNames = ['nginx+limit', 'nginx+keepalive'];
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
