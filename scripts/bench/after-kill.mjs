@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
-import { copyOtherBuilds, isSelected } from './loops.mjs';
+import { copyOtherBuilds, isSelected } from './selection.mjs';
 import { peerSettings } from './settings.mjs';
 import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';
 import { siteFlags } from './site/sides.mjs';
@@ -37,7 +37,7 @@ const costMs = 2_000;
 const slowMs = 100;
 
 async function startOwn(build) {
-  const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags: siteFlags(build) });
+  const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags: siteFlags });
   const until = async (isDone) => {
     // Seldom, because a status costs the supervisor milliseconds.
     do await sleep(1_000);

@@ -1,9 +1,8 @@
-// An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
-// under Express, or with APP=plain as a plain node:http server. With APP=page, Express shows the number on a page with products from SQLite.
+// An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory).
+// With APP=page, it shows the number on a page with products from SQLite.
 // With APP=cart, the session also has a cart of five items, which each POST changes. With CART_LINES=<n> it has a cart of that many lines,
 // which each click sums up and each POST changes. With UNUSED=1 as well, no click after the first uses that cart.
 import { randomBytes } from 'node:crypto';
-import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 
 async function makeSessions() {
@@ -11,18 +10,7 @@ async function makeSessions() {
   if (process.env.SESSIONS === undefined) return null;
   const { default: session } = await import('express-session');
   const options = { secret: 'bench', resave: false, saveUninitialized: false, name: 'JSESSIONID' };
-  if (process.env.SESSIONS === 'appending') return session({ ...options, store: appendingStore(session) });
   return session(process.env.SESSIONS === 'redis' ? { ...options, store: await openRedis() } : options);
-}
-
-/** The least that a store can do for sessions that survive its process: a memory store that appends each `set` to a file. */
-function appendingStore({ MemoryStore }) {
-  const [store, file] = [new MemoryStore(), openSync(`${process.env.APPEND_TO}.${process.pid}`, 'a')];
-  store.set = (sid, session, done) => {
-    MemoryStore.prototype.set.call(store, sid, session, done);
-    writeSync(file, `${sid} ${store.sessions[sid]}\n`);
-  };
-  return store;
 }
 
 async function openRedis() {
@@ -68,15 +56,6 @@ function count(req) {
   return req.session.count ?? 0;
 }
 
-function respondPlain(req, res) {
-  const respond = () => {
-    const text = JSON.stringify({ count: count(req) });
-    res.writeHead(200, { 'content-type': 'application/json', 'content-length': text.length }).end(text);
-  };
-  if (withSession === null) respond();
-  else withSession(req, res, respond);
-}
-
 /** What an ordinary page does: one query of 60 rows by an index, and a template that escapes their text. That gives 10 KB, times PAGE_COPIES. */
 async function makePage() {
   const [{ DatabaseSync }, { default: ejs }] = await Promise.all([import('node:sqlite'), import('ejs')]);
@@ -115,5 +94,5 @@ async function makeExpress() {
   return app.post('/stored/:count', storeSessions);
 }
 
-const server = createServer({ keepAliveTimeout: 0 }, process.env.APP === 'plain' ? respondPlain : await makeExpress());
+const server = createServer({ keepAliveTimeout: 0 }, await makeExpress());
 server.listen(process.env.SOCKET ?? process.env.PORT ?? 3000, () => process.send?.(server.address()));

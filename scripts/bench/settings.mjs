@@ -1,8 +1,8 @@
 // The settings of each side of docs/comparison.md, by its name. Each function takes `more`, which raises the limits for an app whose pages wait for a database.
-import { startHaproxy, startNginx } from './proxies/contenders.mjs';
+import { startHaproxy, startNginx } from './stacks/proxies.mjs';
 
 /** The requests that a worker of Limpet gets at a time, and how long further ones wait. */
-const [requests, queueMs] = [Number(process.env.LIMIT ?? 32), 2_000];
+const [requests, queueMs] = [32, 2_000];
 /** nginx has no queue, so requests wait at the worker. This many let a crowd in, and are served before an overload's users give up. */
 const nginxConnections = 400;
 const haproxyConnections = 16;
@@ -21,11 +21,9 @@ export const listLimpets = (otherBuilds, more = 0) => [
 
 /** Settings of `startPeer`. Redis needs `appendOnly` for its sessions to survive a kill, as those of Limpet do. */
 export const peerSettings = (more = 0) => ({
-  nginx: { start: startNginx, appendOnly: true, keepAlive: false },
   'nginx+limit': { start: startNginx, appendOnly: true, keepAlive: false, perServer: nginxLimit(more) },
   // It needs the least CPU time. But Node accepts one connection in each turn of its event loop, so in a crowd new connections starve.
   'nginx+keepalive': { start: startNginx, appendOnly: false },
-  HAProxy: { start: startHaproxy, appendOnly: true, lines: [] },
   'HAProxy+limit': {
     start: startHaproxy,
     appendOnly: true,

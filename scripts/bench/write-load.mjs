@@ -12,11 +12,7 @@ const [warmUp, warmUpRounds] = [Math.max(30_000, 2 * users), 15];
 /** Work that follows a response counts too, such as a buddy's reading of the log. */
 const afterRoundMs = 150;
 
-/** Rounds with one request at a time are shorter, because they take longer. */
-const perLightRound = perRound / 5;
-
 export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
-export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
 /** One request in `writeEvery` writes, and so does each user's first. Every response is checked. */
 export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1, agent: own }, userCount = users) {
@@ -67,54 +63,25 @@ export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1
 }
 
 /**
- * Loads the setups (by name) in turn, so that other work on the machine affects all alike. Each round begins with another one.
- * Each of `measures` takes `(setup, run)` and gives a number for one round. The result has their sums for each name.
+ * Gives for each setup (`{ url, pids }`, by name) the processor time of a request at full load, in microseconds. It is a mean: a median
+ * would leave out full collections. The setups take turns, so that other work on the machine affects all alike.
  */
-async function sumOfRounds(setups, count, measures) {
-  const all = [...setups].map(([name, setup]) => ({
-    name,
-    setup,
-    load: createLoad(setup),
-    sums: measures.map(() => 0),
-  }));
+export async function compareAtFullLoad(setups) {
+  const all = setups.map(([name, setup]) => ({ name, pids: setup.pids, load: createLoad(setup), us: 0 }));
+  const spent = ({ pids }) => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
   try {
     for (let round = 0; round < warmUpRounds; round += 1)
       for (const { load } of all) await load.run(warmUp / warmUpRounds);
-    for (const [at, measure] of measures.entries()) {
-      for (let round = 0; round < count; round += 1) {
-        const first = round % all.length;
-        for (const one of [...all.slice(first), ...all.slice(0, first)])
-          one.sums[at] += await measure(one.setup, one.load.run);
+    for (let round = 0; round < rounds; round += 1) {
+      for (const one of round % 2 === 0 ? all : all.toReversed()) {
+        const before = spent(one);
+        await one.load.run(perRound);
+        await sleep(afterRoundMs);
+        one.us += (spent(one) - before) / perRound / rounds;
       }
     }
   } finally {
     for (const { load } of all) load.close();
   }
-  return all.map(({ name, sums }) => [name, sums]);
-}
-
-/**
- * Gives for each setup (`{ url, pids }`) the processor time per request in microseconds. It is a mean: a median would leave out compactions
- * and full collections. `us` is at full load, where one system call carries many commands to Redis. `lightUs` is for requests that come
- * one at a time, as on a machine with room to spare.
- */
-export async function compareWrites(setups) {
-  const sums = await sumOfRounds(setups, rounds, [costOf(perRound, connections), costOf(perLightRound, 1)]);
-  return new Map(sums.map(([name, [us, lightUs]]) => [name, { us: us / rounds, lightUs: lightUs / rounds }]));
-}
-
-/** The same at full load only. */
-export async function compareAtFullLoad(setups) {
-  const sums = await sumOfRounds(setups, rounds, [costOf(perRound, connections)]);
-  return new Map(sums.map(([name, [us]]) => [name, us / rounds]));
-}
-
-function costOf(requests, atOnce) {
-  return async ({ pids }, run) => {
-    const spent = () => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
-    const before = spent();
-    await run(requests, atOnce);
-    await sleep(afterRoundMs);
-    return (spent() - before) / requests;
-  };
+  return new Map(all.map(({ name, us }) => [name, us]));
 }

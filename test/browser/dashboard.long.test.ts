@@ -74,7 +74,6 @@ async function findBarriers(page: Page): Promise<readonly string[]> {
   });
 }
 
-/** What these counts cost in processor time depends on the machine: `npm run bench -- dashboard`. */
 test('stays small, has no animation, and is drawn once a second with 8 nodes and 10,000 sessions', async () => {
   const page = await openPage({ viewport: laptop });
   await page.waitForFunction(() => document.fonts.status === 'loaded' && document.getAnimations().length === 0);

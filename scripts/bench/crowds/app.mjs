@@ -1,4 +1,4 @@
-// An unchanged Express app. A page waits `wait` ms, as for a database, and then keeps the processor busy for `cpu` ms. A poll never ends.
+// An unchanged Express app. A page waits `wait` ms, as for a database, and then keeps the processor busy for `cpu` ms.
 import express from 'express';
 import session from 'express-session';
 import { WebSocketServer } from 'ws';
@@ -19,7 +19,6 @@ app.all('/page', ({ query }, res) => {
   if (query.wait === undefined) render();
   else setTimeout(render, Number(query.wait));
 });
-app.get('/poll', () => {});
 app.all('/', (req, res) => req.resume().on('end', () => res.send('ok')));
 const server = app.listen(process.env.SOCKET ?? process.env.PORT, () => process.send?.(server.address()));
 server.keepAliveTimeout = 0;

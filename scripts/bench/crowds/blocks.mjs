@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { percentile, printTable } from '../cluster.mjs';
 import { Connection, clickFor, signIn } from './client.mjs';
-import { leastConnSide, measureSides } from './sides.mjs';
+import { measureSides } from './sides.mjs';
 
 const [users, perSecond, clicks] = [400, 160, 3_200];
 /** One click in so many blocks for this time. */
@@ -40,6 +40,6 @@ export async function benchBlocks() {
   const about = `${clicks} clicks at ${perSecond} a second, beside one in ${blockEvery} that blocks for ${blockMs} ms`;
   printTable(`blocked workers, Node ${process.version}, 2 workers: ${about}`, [
     ['', [`over ${slowMs} ms`, 'slowest, ms'].map(column).join('')],
-    ...(await measureSides(measure, {}, leastConnSide)),
+    ...(await measureSides(measure)),
   ]);
 }

@@ -8,22 +8,6 @@ import { measureSides, selectCases } from './sides.mjs';
 
 const cases = {
   usual: { about: '500 users, pages of 1 ms', users: 500, query: 'cpu=1' },
-  large: { about: '2,000 users, pages of 1 ms', users: 2_000, query: 'cpu=1' },
-  slow: { about: '500 users, pages of 20 ms', users: 500, query: 'cpu=20', forMs: 20_000 },
-  database: {
-    about: '2,000 users, pages of 1 ms after a wait of 500 ms',
-    users: 2_000,
-    query: 'cpu=1&wait=500',
-    more: 500,
-  },
-  polls: {
-    about: '500 users, pages of 1 ms, and 3,000 long polls',
-    users: 500,
-    query: 'cpu=1',
-    polls: 3_000,
-    more: 1_600,
-  },
-  careful: { about: '500 users, pages of 1 ms, in the careful lane', users: 500, query: 'cpu=1', lane: 'careful' },
   tls: { about: '500 users, pages of 1 ms, with TLS', users: 500, query: 'cpu=1', tls: true },
 };
 
@@ -32,9 +16,10 @@ const upgrade =
 const upload = `content-length: 100000\r\n\r\n${'x'.repeat(100_000)}`;
 /** A side that has served nothing for this long after the crowd's end is given up. */
 const hangMs = 60_000;
+const forMs = 12_000;
 
 /** The waits of WebSockets and uploads that begin during `forMs`. That of a failed one is infinite. */
-async function visitFor(url, cookies, forMs) {
+async function visitFor(url, cookies) {
   const visit = async (target, rest, status, cookie) => {
     const [connection, beganAt] = [new Connection(url), performance.now()];
     const response = await connection.ask(target, cookie, rest);
@@ -49,21 +34,14 @@ async function visitFor(url, cookies, forMs) {
   return Promise.all(visits);
 }
 
-async function measure(url, workers, { users, query, polls = 0, forMs = 12_000 }) {
-  const cookies = await signIn(url, users + polls);
+async function measure(url, workers, { users, query }) {
+  const cookies = await signIn(url, users);
   // The site has been serving, so its code is compiled.
   await clickFor(url, cookies.slice(0, 16), `/page?${query}`, 3_000);
-  const polling = [];
-  for (const cookie of cookies.splice(users)) {
-    polling.push(new Connection(url));
-    void polling.at(-1).ask('GET /poll', cookie);
-    await sleep(1);
-  }
   const filesBefore = countOpenFiles(workers);
   const opened = sleep(forMs / 2).then(() => countOpenFiles(workers) - filesBefore);
-  const load = Promise.all([clickFor(url, cookies, `/page?${query}`, forMs), visitFor(url, cookies, forMs)]);
+  const load = Promise.all([clickFor(url, cookies, `/page?${query}`, forMs), visitFor(url, cookies)]);
   const result = await Promise.race([load, sleep(forMs + hangMs, null, { ref: false })]);
-  for (const connection of polling) connection.close();
   if (result === null) {
     await Promise.race([load, sleep(1_000)]);
     return `some users still wait after ${(forMs + hangMs) / 1_000} s`;

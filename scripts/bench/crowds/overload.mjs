@@ -7,8 +7,6 @@ import { measureSides, selectCases } from './sides.mjs';
 
 const cases = {
   usual: { about: 'pages of 2 ms', cpu: 2 },
-  posts: { about: 'POSTs of 2 ms', cpu: 2, method: 'POST' },
-  slow: { about: 'pages of 20 ms', cpu: 20 },
   database: { about: 'pages of 2 ms after a wait of 500 ms', cpu: 2, wait: 500 },
 };
 const [overloadMs, afterMs, timeoutMs, calmMs] = [20_000, 15_000, 3_000, 1_000];
@@ -19,7 +17,7 @@ const clients = 24;
 /** Each limit grows by the pages that wait for the database while a worker is fully used. */
 const limitsFor = ({ cpu, wait = 0 }) => ({ more: wait / cpu });
 
-async function measure(url, { cpu, wait, method = 'GET' }) {
+async function measure(url, { cpu, wait }) {
   // The capacity is measured without the database: its clients would move in step, and leave the processors idle.
   const page = `/page?cpu=${cpu}`;
   const path = wait === undefined ? page : `${page}&wait=${wait}`;
@@ -35,7 +33,7 @@ async function measure(url, { cpu, wait, method = 'GET' }) {
     while (idle.at(-1)?.isClosed) idle.pop();
     const connection = idle.pop() ?? new Connection(url);
     const timer = setTimeout(() => connection.close(), timeoutMs);
-    const { status } = await connection.ask(`${method} ${path}`, cookie);
+    const { status } = await connection.ask(`GET ${path}`, cookie);
     clearTimeout(timer);
     idle.push(connection);
     return { dueMs, doneMs: performance.now() - beganAt, isServed: status === 200 };

@@ -1,19 +1,18 @@
 // Limpet and its peers, each in front of two processes of app.mjs. BEFORE=<built clones, with commas> adds those versions of Limpet,
 // SIDES selects by name, and with ROUNDS the sides take so many turns.
 import { fileURLToPath } from 'node:url';
-import { copyOtherBuilds, isSelected } from '../loops.mjs';
+import { copyOtherBuilds, isSelected } from '../selection.mjs';
 import { listLimpets, peerSettings } from '../settings.mjs';
 import { siteFlags } from '../site/sides.mjs';
 import { startLimpet, startNodeCluster, startPeer } from '../stacks/setups.mjs';
 
 const file = fileURLToPath(new URL('app.mjs', import.meta.url));
 
-function listSides({ tls, lane, more }) {
-  const laneFlags = lane ? ['--lane', lane] : [];
+function listSides({ tls, more }) {
   return [
     ...listLimpets(copyOtherBuilds(file), more).map(([name, { build, flags }]) => [
       name,
-      () => startLimpet({}, { file, build, flags: [...flags, ...laneFlags, ...(tls ? siteFlags(build) : [])] }),
+      () => startLimpet({}, { file, build, flags: [...flags, ...(tls ? siteFlags : [])] }),
     ]),
     ...Object.entries(peerSettings(more)).map(([name, settings]) => [
       name,
@@ -24,18 +23,13 @@ function listSides({ tls, lane, more }) {
   ];
 }
 
-/** The only proxy here that avoids a blocked worker. */
-export const leastConnSide = {
-  'nginx+least_conn': () => startPeer({ ...peerSettings().nginx, balance: 'least_conn' }, { file }),
-};
-
 /**
  * Calls `measure` with the URL and the workers' pids of each side, freshly started. Returns a row of the name and the result for each. `site`
- * may ask for `tls`, a `lane` of Limpet, and `more` requests within each limit. `further`: more sides.
+ * may ask for `tls`, and for `more` requests within each limit.
  */
-export async function measureSides(measure, site = {}, further = {}) {
+export async function measureSides(measure, site = {}) {
   const rows = [];
-  const sides = [...listSides(site), ...Object.entries(further)].filter(([name]) => isSelected(name));
+  const sides = listSides(site).filter(([name]) => isSelected(name));
   for (const [name, start] of Array.from({ length: Number(process.env.ROUNDS ?? 1) }, () => sides).flat()) {
     const side = await start();
     try {

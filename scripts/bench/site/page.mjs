@@ -2,7 +2,7 @@
 // CASES and SIDES choose, and BEFORE=<built clones, with commas> adds those versions of Limpet. Name this clone there to see the noise.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, pssMb, residentMb } from '../cluster.mjs';
-import { copyOtherBuilds, isSelected, pick } from '../loops.mjs';
+import { copyOtherBuilds, isSelected, pick } from '../selection.mjs';
 import { peerSettings } from '../settings.mjs';
 import { appFile, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
@@ -10,10 +10,11 @@ import { BrowserAgent, requestsPerVisit } from './browser.mjs';
 import { siteFlags, startBehind } from './sides.mjs';
 
 const [users, visitsAtOnce, writeEvery] = [1_000, 32, 10];
-const rounds = Number(process.env.ROUNDS ?? 7);
+const rounds = Number(process.env.ROUNDS ?? 5);
 /** A round gives each side this many turns, so that a slow moment of the machine meets all sides. */
 const turnsPerRound = 3;
-const warmUpTurns = Number(process.env.WARM_UP ?? 15);
+/** V8 compiles a balancer's code until it has served about 15,000 requests. */
+const warmUpTurns = Number(process.env.WARM_UP ?? 30);
 const peer = 'peer';
 
 /** `visits`: of one turn. `plain` has HTTP/1.1 without TLS on kept connections, one balancer and no access log. */
@@ -27,7 +28,7 @@ function listSides({ copies, isPlain }) {
   const page = { APP: 'page', PAGE_COPIES: String(copies) };
   const env = { ...page, SESSIONS: 'memory' };
   const limpets = [['Limpet', null], ...copyOtherBuilds(appFile)].flatMap(([name, build]) => [
-    [name, () => startLimpet(env, { build, flags: isPlain ? [] : siteFlags(build) })],
+    [name, () => startLimpet(env, { build, flags: isPlain ? [] : siteFlags })],
     ...(isPlain ? [] : ['nginx', 'Caddy'])
       .filter((proxy) => isSelected(proxy))
       .map((proxy) => [`${proxy} before ${name}`, () => startBehind(proxy, env, { build })]),

@@ -4,19 +4,14 @@ import { join } from 'node:path';
 import { nginxArguments, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { exchange } from '../cluster.mjs';
-import { asSiteServer, cert, key, tlsFlags } from '../proxies/contenders.mjs';
+import { asSiteServer, cert, key, tlsFlags } from '../stacks/proxies.mjs';
 import { ownClone, startLimpet } from '../stacks/setups.mjs';
 import { BrowserAgent, siteName } from './browser.mjs';
 
 const production = ['--preset', 'production', '--balancers', '2', '--health-path', '/healthz'];
 
-/** What `--domain` makes of the manual's command. An earlier build, from `copyBuild`, may not know the names. */
-export const siteFlags = (build = null) => [
-  ...production,
-  ...tlsFlags,
-  '--http2',
-  ...(build === null ? ['--server-names', siteName] : []),
-];
+/** What `--domain` makes of the manual's command, but for `--server-names`, with which clients on loopback do not count as visitors. */
+export const siteFlags = [...production, ...tlsFlags, '--http2'];
 
 const manualFile = (name) => readFileSync(join(ownClone, 'docs/deploy', name), 'utf8');
 

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { cpuOf, exchange, ms, percentile, printTable } from '../cluster.mjs';
-import { copyOtherBuilds } from '../loops.mjs';
+import { copyOtherBuilds } from '../selection.mjs';
 import { appFile, copyBuild, ownClone } from './setups.mjs';
 
 const [nodes, sessions] = [4, 200];

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../cluster.mjs';
-import { startNginx } from '../proxies/contenders.mjs';
 import { startRedis } from '../redis.mjs';
 
 export const ownClone = fileURLToPath(new URL('../../../', import.meta.url));
@@ -43,40 +42,28 @@ export async function startLimpet(env, { build = null, file: own = appFile, node
   };
 }
 
-/** Calls `start` with the variables and the port of a Redis of its own, and counts that Redis among the setup's processes. */
+/** Calls `start` with the variables of a Redis of its own, and counts that Redis among the setup's processes. */
 async function withRedis(start, options) {
   const redis = await startRedis(options);
   if (redis === null) throw new Error('this benchmark needs redis-server');
-  const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url }, redis.port);
+  const setup = await start({ SESSIONS: 'redis', REDIS_URL: redis.url });
   return {
     ...setup,
-    others: [...(setup.others ?? []), redis.pid],
+    others: [redis.pid],
     stop: async () => Promise.all([await setup.stop(), redis.stop()]),
   };
 }
 
-export const startLimpetOnRedis = (env, options = {}) =>
-  withRedis((_, port) =>
-    startLimpet(env, { ...options, flags: [...(options.flags ?? []), '--store', `redis://127.0.0.1:${port}`] }),
-  );
-
-export async function startBehindNginx(env) {
-  const nginx = await startNginx(false, { file: appFile, env });
-  if (nginx === null) throw new Error('this benchmark needs nginx');
-  const workers = nginx.others.map(({ child }) => child.pid);
-  return { url: `http://127.0.0.1:${nginx.port}`, stop: nginx.stop, workers, front: nginx.pids, others: [] };
-}
-
-/** A proxy with `settings` from settings.mjs. The sessions are in Redis, so it uses round robin. `backends` run with `appEnv`. */
+/** A proxy with `settings` from settings.mjs. `backends` run with `appEnv`. */
 export function startPeer(
   { start, appendOnly, ...settings },
   { env = {}, file = appFile, nodes = 2, tls = false } = {},
 ) {
   const startProxy = async (redis) => {
     const appEnv = { ...env, ...redis };
-    const proxy = await start(tls, { file, env: appEnv, nodes }, { ...settings, isSticky: false });
+    const proxy = await start(tls, { file, env: appEnv, nodes }, settings);
     if (proxy === null) throw new Error('this benchmark needs nginx and haproxy');
-    const { port, stop, pids: front, others: backends } = proxy;
+    const { port, stop, pids: front, backends } = proxy;
     const workers = backends.map(({ child }) => child.pid);
     return { url: `${tls ? 'https' : 'http'}://127.0.0.1:${port}`, stop, workers, front, backends, appEnv };
   };

@@ -1,49 +1,38 @@
 // Compares stacks that run the same Express app in two processes, by the processor time of a request and by the workers' memory.
 // BEFORE=<a built clone> adds that version of Limpet. USERS, ROUNDS and REQUESTS change the load.
-// RATE=<requests a second> measures only that rate and the unchanged app, all sides at once. With many USERS, each of them clicks rarely.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, residentMb } from '../cluster.mjs';
-import { pick } from '../loops.mjs';
+import { pick } from '../selection.mjs';
 import { limitFlags, peerSettings } from '../settings.mjs';
 import { createLoad } from '../write-load.mjs';
-import {
-  copyBuild,
-  startBehindNginx,
-  startLimpet,
-  startLimpetOnRedis,
-  startNodeCluster,
-  startPeer,
-} from './setups.mjs';
+import { copyBuild, startLimpet, startNodeCluster, startPeer } from './setups.mjs';
 
 const users = Number(process.env.USERS ?? 1_000);
 const rounds = Number(process.env.ROUNDS ?? 5);
 const requests = Number(process.env.REQUESTS ?? 6_000);
 const [connections, rate, rateMs] = [32, 500, 3_000];
-/** With RATE: the length of a round, and the rounds after the sign-ins that are not counted. */
-const [steadyRoundMs, settleRounds] = [10_000, 3];
+/** The length of a round in which all setups run at the same time. */
+const steadyRoundMs = 10_000;
 /** Work that follows a response counts too, such as the other workers' reading of the log. */
 const afterRoundMs = 150;
 /** For users who click as people do: the requests a second, the time between a user's pages, and the requests of the warm-up. */
-const [peopleRate, pageGapMs] = [Number(process.env.RATE ?? 100), 30_000];
+const [peopleRate, pageGapMs] = [100, 30_000];
 const peopleWarmUp = 6_000;
 const [turnsPerRound, warmUpTurns] = [6, 30];
 
 /** Each runs one round, and resolves with the number of its requests. */
-const mixed = { 'full load, one write in ten': (load) => load.run(requests, connections, 10) };
 const writes = { 'full load, writes only': (load) => load.run(requests, connections, 1) };
 const allLoads = {
-  ...mixed,
+  'full load, one write in ten': (load) => load.run(requests, connections, 10),
   ...writes,
   [`${rate} requests a second, one write in ten`]: (load) => load.runAt(rate, rateMs, 10),
 };
 
 /** The lines of a cart, by the size of its JSON. */
-const linesByKb = { 0.3: 3, 3: 30, 21: 200, 210: 2_000 };
+const linesByKb = { 0.3: 3, 3: 30, 21: 200 };
 
-/** The peer of the comparison, and the one that needs the least CPU time. */
-const peerNames = ['nginx+limit', 'nginx+keepalive'];
+/** The peer that needs the least CPU time. */
+const peer = 'nginx+keepalive';
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 
@@ -63,19 +52,6 @@ async function measureRound(setup, runRound) {
   const count = await runRound(setup.load);
   await sleep(afterRoundMs);
   return costsOf(count);
-}
-
-/** The load is light, so the setups run at the same time, and without pauses in which work could hide. */
-async function measureAtRate(setups, perSecond) {
-  await Promise.all(setups.map(({ load }) => load.run(users, connections)));
-  console.log(`\n${users} users have signed in`);
-  const runRound = (load) => load.runAt(perSecond, steadyRoundMs, 10);
-  const results = setups.map(async (setup) => {
-    const all = [];
-    for (let round = 0; round < settleRounds + rounds; round += 1) all.push(await measureRound(setup, runRound));
-    return [setup.name, all.slice(settleRounds)];
-  });
-  print(`${perSecond} requests a second, one write in ten`, new Map(await Promise.all(results)));
 }
 
 /**
@@ -117,7 +93,7 @@ async function measure(setups, loads) {
  * So a round consists of short turns, and what a setup does between its turns counts too.
  */
 async function measureInShortTurns(setups, { title, perTurn }) {
-  // Each of three setups follows both others equally often, because a setup may still collect garbage in the next one's turn.
+  // With BEFORE there are three setups. Each follows both others equally often, because a setup may still collect garbage in the next one's turn.
   const orders = [setups, [setups[0], ...setups.slice(1).toReversed()]];
   const runTurns = async (turns) => {
     for (let turn = 0; turn < turns; turn += 1)
@@ -139,7 +115,7 @@ function print(load, results, userCount = users) {
       results.get(name).map((round) => round[field]),
       0.5,
     );
-  const compareWith = (name, peer) => {
+  const compareWithPeer = (name) => {
     const ratios = results.get(name).map(({ all }, round) => all / results.get(peer)[round].all);
     const [median, least, most] = [percentile(ratios, 0.5), Math.min(...ratios), Math.max(...ratios)];
     return `  ${median.toFixed(2)} (${least.toFixed(2)} to ${most.toFixed(2)})`;
@@ -148,11 +124,11 @@ function print(load, results, userCount = users) {
     name,
     ...['workers', 'front', 'others', 'all'].map((field) => `${medianOf(name, field).toFixed(0)} µs`),
     `${medianOf(name, 'mb').toFixed(0)} MB`,
-    ...peerNames.map((peer) => compareWith(name, peer)),
+    compareWithPeer(name),
   ]);
   console.log(`\n${load}: Node ${process.version}, ${userCount} users, medians of ${rounds} rounds`);
-  const ratioHeads = peerNames.map((peer) => `× ${peer}`.padStart(21));
-  for (const [name, ...cells] of [['', 'workers', 'in front', 'others', 'all', 'memory', ...ratioHeads], ...rows])
+  const head = ['', 'workers', 'in front', 'others', 'all', 'memory', `× ${peer}`.padStart(21)];
+  for (const [name, ...cells] of [head, ...rows])
     console.log(`  ${name.padEnd(44)}${cells.map((text) => text.padStart(12)).join('')}`);
 }
 
@@ -161,7 +137,7 @@ async function compare(starts, loads, measureAll = measure, userCount = users) {
   const setups = [];
   try {
     for (const [name, start] of Object.entries(starts)) {
-      const setup = { name, hasSessions: !name.includes('no sessions'), ...(await start()) };
+      const setup = { name, ...(await start()) };
       setups.push({ ...setup, load: createLoad(setup, userCount) });
     }
     await measureAll(setups, loads);
@@ -174,25 +150,22 @@ async function compare(starts, loads, measureAll = measure, userCount = users) {
 }
 
 /** A row for this Limpet with its limit, and one for that of BEFORE, which may have no such option. */
-const limpetRows = (name, env, start = startLimpet) => ({
-  [`Limpet, ${name}`]: () => start(env, { flags: limitFlags() }),
+const limpetRows = (name, env) => ({
+  [`Limpet, ${name}`]: () => startLimpet(env, { flags: limitFlags() }),
   ...(process.env.BEFORE && {
-    [`Limpet before, ${name}`]: () => start(env, { build: copyBuild(process.env.BEFORE) }),
+    [`Limpet before, ${name}`]: () => startLimpet(env, { build: copyBuild(process.env.BEFORE) }),
   }),
 });
 
-const peerRows = (env = {}) =>
-  Object.fromEntries(peerNames.map((name) => [name, () => startPeer(peerSettings()[name], { env })]));
+const peerRow = (env = {}) => ({ [peer]: () => startPeer(peerSettings()[peer], { env }) });
 
 /** An app that does nothing but use its session. */
 export function benchStack() {
-  const unchanged = limpetRows('unchanged app', { SESSIONS: 'memory' });
-  if (process.env.RATE) return compare({ ...unchanged, ...peerRows() }, Number(process.env.RATE), measureAtRate);
   return compare(
     {
-      ...unchanged,
+      ...limpetRows('unchanged app', { SESSIONS: 'memory' }),
       'Limpet, session()': () => startLimpet({ SESSIONS: 'limpet' }, { flags: limitFlags() }),
-      ...peerRows(),
+      ...peerRow(),
       'node:cluster, connect-redis, Redis': startNodeCluster,
     },
     allLoads,
@@ -202,13 +175,13 @@ export function benchStack() {
 /** Only the writes of the unchanged app. With APP=cart, each also changes an object. */
 export function benchWrite() {
   const env = { APP: process.env.APP ?? '' };
-  return compare({ ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), ...peerRows(env) }, writes);
+  return compare({ ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), ...peerRow(env) }, writes);
 }
 
 /**
  * Sessions with a cart that each click sums up. SIZES, SIDES and CASES pick among the sizes, the sides and the loads.
  * UNUSED=1 leaves the cart alone.
- * Each side has a comparison of its own with the peers. With more setups each would rest for so long that Limpet empties its caches.
+ * Each side has a comparison of its own with the peer. With more setups each would rest for so long that Limpet empties its caches.
  */
 export async function benchSizes() {
   for (const size of pick(linesByKb, 'SIZES', ['3', '21'])) {
@@ -216,15 +189,13 @@ export async function benchSizes() {
     const sides = {
       session: limpetRows('session()', { ...env, SESSIONS: 'limpet' }),
       unchanged: limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }),
-      redis: limpetRows('session(), --store redis', { ...env, SESSIONS: 'limpet' }, startLimpetOnRedis),
-      cluster: { 'node:cluster, connect-redis, Redis': () => startNodeCluster(env) },
     };
     // A round takes about as long at every size.
     const share = Math.min(1, 100 / linesByKb[size]);
     const perTurn = Math.ceil((share * requests) / turnsPerRound);
     const load = { title: `${size} KB, full load, one write in ten`, perTurn };
     for (const side of pick(sides, 'SIDES')) {
-      const starts = { ...sides[side], ...peerRows(env) };
+      const starts = { ...sides[side], ...peerRow(env) };
       const asPeople = (perPage) => {
         const title = `${size} KB, rare pages of ${perPage}, ${peopleRate} requests a second, one write in ten`;
         const people = peopleOf(size);
@@ -238,19 +209,4 @@ export async function benchSizes() {
       for (const name of pick(cases, 'CASES')) await cases[name]();
     }
   }
-}
-
-/** What each layer adds: the balancer, the worker's wrapping of the app, and the adopted store. */
-export async function benchLayers() {
-  const folder = mkdtempSync('/dev/shm/limpet-bench-');
-  const appending = { SESSIONS: 'appending', APPEND_TO: join(folder, 'sets') };
-  const starts = {
-    'nginx, no sessions': () => startBehindNginx({}),
-    ...limpetRows('no sessions', {}),
-    'Limpet, --lane careful, no sessions': () => startLimpet({}, { flags: ['--lane', 'careful'] }),
-    'Limpet, one append for each set': () => startLimpet(appending, { flags: ['--adopt-sessions', 'off'] }),
-    ...limpetRows('adopted store', { SESSIONS: 'memory' }),
-    ...peerRows(),
-  };
-  await compare(starts, mixed).finally(() => rmSync(folder, { recursive: true, force: true }));
 }

@@ -12,8 +12,8 @@ import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js
 import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { waitUntil } from '../../../test/support/wait-until.ts';
 import { startCluster } from '../cluster.mjs';
-import { install } from '../peers/packages.mjs';
 import { limitFlags, nginxLimit } from '../settings.mjs';
+import { install } from './packages.mjs';
 import { askOnce, passesSmokeTest, smokeTestFile } from './smoke-test.mjs';
 
 const run = promisify(execFile);

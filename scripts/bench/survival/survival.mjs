@@ -10,12 +10,10 @@ import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { temporaryFolder } from '../../../test/support/cluster.ts';
 import { isRunning, killAll } from '../../../test/support/processes.ts';
 import { waitUntil } from '../../../test/support/wait-until.ts';
-import { isSelected } from '../loops.mjs';
-import { UserPool, visitPage } from '../peers/user-pool.mjs';
-import { describeVersions } from '../peers/versions.mjs';
-import { table } from '../proxies/table.mjs';
+import { isSelected } from '../selection.mjs';
 import { measureOverlap } from './overlap.mjs';
 import { app, failingApp, failingCheckoutApp, findServing, sides, throwingApp } from './sides.mjs';
+import { UserPool, visitPage } from './user-pool.mjs';
 
 const users = Number(process.env.USERS ?? 200);
 const clicksPerSecond = users;
@@ -67,11 +65,7 @@ const eventNames = Object.keys(events).filter(isWanted);
 async function measureEvent(side, port, act) {
   let writes = 0;
   const pathOf = (isWrite) => (isWrite && ++writes % writesPerCheckout === 0 ? '/checkout' : '/');
-  const pool = new UserPool(
-    visitPage(`http://127.0.0.1:${port}/`, { keepAlive: false, pathOf }),
-    users,
-    clicksPerSecond,
-  );
+  const pool = new UserPool(visitPage(`http://127.0.0.1:${port}/`, pathOf), users, clicksPerSecond);
   const { count } = pool;
   const serveAll = () => {
     const from = performance.now();
@@ -113,7 +107,7 @@ export async function benchSurvival() {
       results.push(...(await measureSide(name)));
     }
   }
-  console.log(`\nNode ${process.version}, ${describeVersions()}`);
+  console.log(`\nNode ${process.version}`);
   console.log(`${users} users, ${clicksPerSecond} clicks a second: the figure of each round`);
   if (isWanted('overlap')) print(results, ['overlap'], names, { losers: 'users who lose a change' });
   print(results, eventNames, names, {
@@ -133,5 +127,8 @@ function print(results, shownEvents, names, columns) {
     return [event, name, ...Object.keys(columns).map((figure) => own.map((result) => result[figure]).join(' '))];
   };
   const rows = shownEvents.flatMap((event) => names.map((name) => rowOf(event, name)));
-  if (rows.length > 0) console.log(`\n${table([['', '', ...Object.values(columns)], ...rows])}`);
+  if (rows.length === 0) return;
+  const lines = [['', '', ...Object.values(columns)], ...rows];
+  const widths = lines[0].map((_, at) => Math.max(...lines.map((line) => line[at].length)));
+  console.log(`\n${lines.map((line) => line.map((text, at) => text.padEnd(widths[at])).join('   ')).join('\n')}`);
 }

@@ -4,28 +4,19 @@ import { CookieJar, DrillClient } from '../../../packages/limpet/dist/drill/clie
 
 /** One in this many clicks is a write. */
 const writeEvery = 4;
-/** There are fewer connections than users, so a user's next click uses another connection, as it would after a pause. */
-const connections = 32;
 
-/** Users of a page with one number in its session: POST counts on, GET shows it. */
-export function visitPage(url, { keepAlive = true, pathOf = () => new URL(url).pathname } = {}) {
-  const shared = new DrillClient(url, connections);
-  return {
-    newClient() {
-      const jar = new CookieJar();
-      return async (isWrite) => {
-        const method = isWrite ? 'POST' : 'GET';
-        const client = keepAlive ? shared : new DrillClient(url, 1);
-        const reply = await client.ask({ method, path: pathOf(isWrite), cookie: jar.header });
-        if (!keepAlive) client.close();
-        if (reply.kind !== 'answer' || reply.status !== 200 || reply.outcome !== null) return null;
-        jar.store(reply.cookies);
-        return JSON.parse(reply.text).count;
-      };
-    },
-    close: () => shared.close(),
+/** Users of a page with one number in its session: POST counts on, GET shows it. The result makes the client of a new user. */
+export const visitPage = (url, pathOf) => () => {
+  const jar = new CookieJar();
+  return async (isWrite) => {
+    const client = new DrillClient(url, 1);
+    const reply = await client.ask({ method: isWrite ? 'POST' : 'GET', path: pathOf(isWrite), cookie: jar.header });
+    client.close();
+    if (reply.kind !== 'answer' || reply.status !== 200 || reply.outcome !== null) return null;
+    jar.store(reply.cookies);
+    return JSON.parse(reply.text).count;
   };
-}
+};
 
 const newCount = () => ({ clicks: 0, answered: 0, failed: 0, signedOut: new Set(), lostWrites: 0, longestMs: 0 });
 
@@ -81,19 +72,17 @@ class User {
 
 /** A user does not click while waiting for a response. */
 export class UserPool {
-  /** Of the phase that is on. */
   count = newCount();
   #isOver = false;
-  #visits;
   #users;
   /** Between two clicks of a user. */
-  #everyMs = 0;
+  #everyMs;
   #uptimes;
 
-  constructor(visits, users, rate) {
-    this.#visits = visits;
-    this.#users = Array.from({ length: users }, (_, at) => new User(visits.newClient, at));
-    this.nextPhase(rate);
+  /** `rate`: clicks a second of all users together. */
+  constructor(newClient, users, rate) {
+    this.#users = Array.from({ length: users }, (_, at) => new User(newClient, at));
+    this.#everyMs = (1_000 * users) / rate;
     const began = performance.now();
     this.#uptimes = this.#users.map((user, at) => this.#live(user, began + (at * this.#everyMs) / users));
   }
@@ -106,13 +95,6 @@ export class UserPool {
     }
   }
 
-  /** `rate`: clicks a second of all users together. */
-  nextPhase(rate) {
-    this.#everyMs = (1_000 * this.#users.length) / rate;
-    this.count = newCount();
-    return this.count;
-  }
-
   /** Whether each user has got a response to a click since that time. */
   areAllServedSince(time) {
     return this.#users.every(({ servedAt }) => servedAt >= time);
@@ -121,6 +103,5 @@ export class UserPool {
   async end() {
     this.#isOver = true;
     await Promise.all(this.#uptimes);
-    this.#visits.close();
   }
 }

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const versions = { pm2: '7.0.4', '@socket.io/sticky': '2.0.1' };
+const versions = { pm2: '7.0.4' };
 const project = fileURLToPath(new URL('../../..', import.meta.url));
 const folder = join(project, 'node_modules/.cache/limpet-peers');
 const installMs = 180_000;
@@ -28,6 +28,3 @@ export function install(name) {
   }
   return join(folder, 'node_modules', name);
 }
-
-/** The version of a package of the project or of one installed here, or null if it is not installed. */
-export const versionOf = (name) => readVersion(name in versions ? folder : project, name);

@@ -1,14 +1,14 @@
 // What an ordinary site costs: it has collected many sessions, and gets a few clicks a second. Limpet and the peer run the same unchanged
-// Express app, all sizes at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000,200000), NODES (4),
+// Express app, all sizes at the same time. BEFORE=<a built clone> adds that version of Limpet. SESSIONS_COUNT (200,50000), NODES (4),
 // RATE (5), SETTLE_SECONDS (60), QUIET_SECONDS (40) and ROUNDS (3) change the setup. BULK=1 imports most sessions. Linux only.
 import { Agent } from 'node:http';
 import { bytesOfLogs } from '../../../packages/session-log/dist/index.js';
 import { exchange, pssMb, usageOf } from '../cluster.mjs';
 import { limitFlags, peerSettings } from '../settings.mjs';
-import { copyBuild, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
+import { copyBuild, startLimpet, startPeer } from './setups.mjs';
 
-const counts = (process.env.SESSIONS_COUNT ?? '200,50000,200000').split(',').map(Number);
+const counts = (process.env.SESSIONS_COUNT ?? '200,50000').split(',').map(Number);
 const nodes = Number(process.env.NODES ?? 4);
 const rate = Number(process.env.RATE ?? 5);
 const settleMs = 1_000 * Number(process.env.SETTLE_SECONDS ?? 60);
