@@ -31,8 +31,8 @@ export class ByteWriter {
   }
 
   /** The result is valid only until the next write. */
-  from(begin: number, end = this.#at): Buffer {
-    return this.#buffer.subarray(begin, end);
+  from(begin: number): Buffer {
+    return this.#buffer.subarray(begin, this.#at);
   }
 
   clear(): void {

@@ -84,13 +84,13 @@ function parse(text: unknown): { cookie: { expires?: string | null } } | null {
  * its app or its lifetime, so each renewal by Limpet records both in a key of Limpet's own.
  */
 export class ConnectRedisSessions implements FormerStoreSessions {
-  /** What Limpet does with the keys. It is what the operator has wanted, or with `auto` what Redis and the app's requests have shown. */
-  use: FormerUse = 'ignore';
   decided: Promise<void> = Promise.resolve();
   readonly #parts: ConnectRedisParts;
   /** The prefix of the URL. */
   readonly #given: string;
   #wanted: WantedFormerUse = 'ignore';
+  /** What Redis and the app's requests have shown so far. It counts only if the operator has left the choice to Limpet. */
+  #learned: 'share' | 'move' | null = null;
   /** Where this app's sessions have been found. */
   #prefix: string | null = null;
   #hasStore = false;
@@ -106,6 +106,11 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     this.#given = parts.ownPrefix.replace(/limpet:$/, '');
   }
 
+  /** What Limpet does with the keys. */
+  get use(): FormerUse {
+    return this.#wanted === 'auto' ? (this.#learned ?? 'watch') : this.#wanted;
+  }
+
   /** With a prefix in the URL, `sess:` may be another app's. So Limpet searches it only once a session was opened there. */
   get #searched(): readonly string[] {
     const own = this.#given === '' ? ['sess:'] : [`${this.#given}sess:`, this.#given];
@@ -114,15 +119,16 @@ export class ConnectRedisSessions implements FormerStoreSessions {
 
   decide(wanted: WantedFormerUse): Promise<void> {
     if (wanted === 'ignore') return this.decided;
-    [this.#wanted, this.use] = [wanted, wanted === 'auto' ? 'watch' : wanted];
+    this.#wanted = wanted;
+    this.#learned = null;
     this.#isOwner = wanted !== 'auto';
     const attempt = async (): Promise<void> => {
       try {
-        await this.#decide();
+        await (wanted === 'auto' ? this.#learnUse() : this.#prepareWantedUse());
       } catch (error) {
         if (isDenial(error) && wanted !== 'auto') throw error;
         if (!isDenial(error)) return sleep(againMs, null, { ref: false }).then(attempt);
-        this.use = 'move';
+        this.#learned = 'move';
         this.#sayDenied(error);
       }
     };
@@ -131,18 +137,26 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     return result;
   }
 
-  async #decide(): Promise<void> {
-    const noted = await this.#readNote();
-    if (this.#wanted === 'auto') {
-      // An earlier start has decided, or Limpet has had sessions of its own in this Redis.
-      this.use = noted ?? ((await this.#parts.hasOwnSessions()) ? 'move' : this.use);
-      if (this.use === 'move') return;
-    }
+  async #prepareWantedUse(): Promise<void> {
+    await this.#readNote();
     this.#prefix ??= await this.#findPrefix();
-    if (this.use === 'watch' && this.#prefix === null) return;
+    await this.#assertAccess();
+  }
+
+  async #learnUse(): Promise<void> {
+    // An earlier start has decided, or Limpet has had sessions of its own in this Redis.
+    this.#learned = (await this.#readNote()) ?? ((await this.#parts.hasOwnSessions()) ? 'move' : this.#learned);
+    if (this.#learned === 'move') return;
+    this.#prefix ??= await this.#findPrefix();
+    if (this.#learned === null && this.#prefix === null) return;
     await this.#assertAccess();
     // The keys may be what a `store.clear()` has left behind.
-    if (this.use === 'watch') this.use = (await this.#hasKeys(this.#clearedKey(''))) ? 'move' : 'share';
+    this.#learned ??= (await this.#hasKeys(this.#clearedKey(''))) ? 'move' : 'share';
+  }
+
+  /** Another worker may have learned since this one's start that connect-redis still runs. */
+  async #followOthers(): Promise<void> {
+    if (this.#wanted === 'auto' && this.#learned !== 'share' && (await this.isShared())) this.#learned = 'share';
   }
 
   /** Rejects if Redis denies a command that sharing needs. Each of them finds no such key, and so changes nothing. */
@@ -211,9 +225,8 @@ export class ConnectRedisSessions implements FormerStoreSessions {
     const state = (): string => [this.use, this.#prefix, this.#isOwner].join();
     const before = state();
     this.#isOwner ||= isFromConnectRedis;
-    // Another worker may have learned since this one's start that connect-redis still runs.
-    if (this.#wanted === 'auto' && this.use !== 'share' && (this.use === 'watch' || (await this.isShared())))
-      this.use = 'share';
+    if (this.use === 'watch') this.#learned = 'share';
+    else await this.#followOthers();
     this.#prefix ??= prefix;
     if (this.#isOwner && this.#hasOwnTtl) this.#parts.sayOnce(ownTtl);
     if (this.use === 'move' && this.#wanted === 'auto') this.#parts.sayOnce(moving(prefix));
@@ -301,7 +314,7 @@ export class ConnectRedisSessions implements FormerStoreSessions {
   async clear(store: string, isOwn: (sid: string) => boolean): Promise<void> {
     await this.decided;
     if (this.use === 'ignore') return;
-    if (this.#wanted === 'auto' && this.use !== 'share' && (await this.isShared())) this.use = 'share';
+    await this.#followOthers();
     if (this.use === 'share') {
       const removals = [];
       for await (const found of this.#scanOwn())

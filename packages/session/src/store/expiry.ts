@@ -30,8 +30,8 @@ export type Timed = Pick<SessionHandle, 'attributes' | 'touchedAt'>;
 export interface WantedExpiry {
   /** Null for a record without a cookie. */
   readonly cookie: CookieData | null;
-  /** The cookie as the caller has read it: null if the session had none, and undefined if the caller has not read it. */
-  readonly read: CookieData | null | undefined;
+  /** The cookie as the caller has read it, or null if the session had none. */
+  readonly read: CookieData | null | 'unread';
   /** The expiry is now plus the `maxAge`. */
   readonly isSliding: boolean;
   /** The lifetime that the store gives this session in place of its cookie's. */
@@ -66,6 +66,15 @@ const storedCookie = ({ attributes }: Timed): CookieData | null => {
 };
 
 const slides = (stored: CookieData): boolean => stored.expires === undefined && 'expires' in stored;
+
+const asSliding = (cookie: CookieData): CookieData => ({ ...cookie, expires: undefined });
+
+/** An app's own `expires: undefined` must not be stored as the mark of a sliding cookie. */
+function asFixed(cookie: CookieData): CookieData {
+  if (!slides(cookie)) return cookie;
+  const { expires: _, ...rest } = cookie;
+  return rest;
+}
 
 /** NaN without an expiry. */
 const expiryOf = ({ expires }: CookieData): number =>
@@ -144,29 +153,23 @@ export function changeExpiry(
 function nextCookie(
   session: Timed,
   stored: CookieData | null,
-  wanted: WantedExpiry,
+  { cookie, read, isSliding }: WantedExpiry,
   engine: Engine,
 ): CookieData | null {
-  const { cookie, read, isSliding } = wanted;
-  if (cookie === null && read === null) return cookieOf(session, engine);
-  if (cookie === null || stored === null) return isSliding ? { ...cookie, expires: undefined } : withoutSliding(cookie);
-  const isUnchanged = !!read && hasSameSettings(cookie, read);
+  // The write counts as a use, which must not move the expiry of a cookie that the caller has left as it was.
+  const keepExpiry = (): CookieData | null => cookieOf(session, engine);
+  if (cookie === null) return read === null ? keepExpiry() : null;
+  if (stored === null) return isSliding ? asSliding(cookie) : asFixed(cookie);
+  const hasKeptSettings = isCookie(read) && hasSameSettings(cookie, read);
   if (isSliding) {
-    const settings = isUnchanged || hasSameSettings(cookie, stored) ? stored : cookie;
-    const isDone = settings === stored && (slides(stored) || !stored.originalMaxAge);
-    return isDone ? stored : { ...settings, expires: undefined };
+    if (!hasKeptSettings && !hasSameSettings(cookie, stored)) return asSliding(cookie);
+    return slides(stored) || !stored.originalMaxAge ? stored : asSliding(stored);
   }
-  // The write counts as a use, which must not move the expiry.
-  if (isUnchanged && Object.is(expiryOf(cookie), expiryOf(read))) return cookieOf(session, engine);
-  const isSame = !slides(stored) && hasSameSettings(cookie, stored) && Object.is(expiryOf(cookie), expiryOf(stored));
-  return isSame ? stored : withoutSliding(cookie);
+  if (hasKeptSettings && hasSameExpiry(cookie, read)) return keepExpiry();
+  return !slides(stored) && hasSameSettings(cookie, stored) && hasSameExpiry(cookie, stored) ? stored : asFixed(cookie);
 }
 
-function withoutSliding(cookie: CookieData | null): CookieData | null {
-  if (cookie === null || !slides(cookie)) return cookie;
-  const { expires: _, ...rest } = cookie;
-  return rest;
-}
+const hasSameExpiry = (a: CookieData, b: CookieData): boolean => Object.is(expiryOf(a), expiryOf(b));
 
 function lifeOf(cookie: CookieData | null): number | null {
   if (cookie !== null && slides(cookie)) return Number(cookie.originalMaxAge);

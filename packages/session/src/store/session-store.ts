@@ -333,7 +333,7 @@ export class SessionStore implements RequestStore {
     const kind = base.cells === null ? 'replace' : isWhole ? 'overwrite' : 'merge';
     const generation = (base.cells?.get(generationAttribute)?.value as { generation?: unknown } | null)?.generation;
     const cells = storeCells(session, this.rules.values, base.cells);
-    const expiry = this.#expiryOf(session, sid, kind === 'merge' ? base.cookie : undefined, own);
+    const expiry = this.#expiryOf(session, sid, kind === 'merge' ? base.cookie : 'unread', own);
     const { changed, removed: remove, isInPlace, undo } = advanceBase(base, cells, expiry.cookie);
     const stored = kind === 'merge' ? changed : cells;
     const set = new Map<string, Encoded>();

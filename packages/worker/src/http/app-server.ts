@@ -132,21 +132,15 @@ function classAt(server: Server, name: string, usual: object): { replace(by: obj
   return { replace: (by) => void Reflect.set(server, symbol, by) };
 }
 
-/** Dummy properties that reserve space: see `withPrototype`. */
-type Room = Record<'a' | 'b' | 'c' | 'd' | 'e' | 'f' | 'g' | 'h' | 'i' | 'j' | 'k' | 'l' | 'm' | 'n' | 'o' | 'p', 0>;
-
 /** Calls `base` and does not extend it: objects made by `super` and then given this prototype share no hidden classes either. */
 function withPrototype(base: object, prototype: object): object {
   const begin = base as (this: object, subject: unknown, options: unknown) => void;
-  function Made(this: Room, subject: unknown, options: unknown): void {
+  function Made(this: object, subject: unknown, options: unknown): void {
     begin.call(this, subject, options);
-    if (subject !== undefined) return;
-    // Never runs, since Node always passes a subject. V8 reserves an in-object slot for each assignment that it sees in a constructor. With
-    // too few slots, the object becomes a slow dictionary when the app adds properties.
-    this.a = this.b = this.c = this.d = this.e = this.f = this.g = this.h = 0;
-    this.i = this.j = this.k = this.l = this.m = this.n = this.o = this.p = 0;
   }
   Made.prototype = prototype;
+  // V8 sizes an object by its constructor and that one's parents. One that is too small becomes a slow dictionary.
+  Object.setPrototypeOf(Made, base);
   return Made;
 }
 

@@ -40,16 +40,11 @@ export type LimpetStatus = keyof typeof reasons;
 
 export const isLimpetStatus = (status: number): status is LimpetStatus => Object.hasOwn(reasons, status);
 
-/** An empty response that Limpet sends instead of the app's. It closes the connection unless `keep` is set. */
-export function limpetResponse(
-  status: LimpetStatus,
-  lines: string,
-  verdict: WorkerVerdict | 'ended' | null,
-  keep = false,
-): string {
+/** An empty response that Limpet sends instead of the app's. It closes the connection. */
+export function limpetResponse(status: LimpetStatus, lines: string, verdict: WorkerVerdict | 'ended' | null): string {
   const reported = verdict === null ? '' : `${internalHeaders.verdict}: ${verdict}\r\n`;
   const length = status === 204 ? '' : 'content-length: 0\r\n';
-  return `HTTP/1.1 ${status} ${reasons[status]}\r\n${lines}${reported}${length}${keep ? '' : 'connection: close\r\n'}\r\n`;
+  return `HTTP/1.1 ${status} ${reasons[status]}\r\n${lines}${reported}${length}connection: close\r\n\r\n`;
 }
 
 const crlf = '\r\n';

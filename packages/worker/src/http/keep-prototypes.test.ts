@@ -1,8 +1,10 @@
 import { once } from 'node:events';
 import { createServer, IncomingMessage, type RequestListener, request, type Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setFlagsFromString } from 'node:v8';
+import { runInThisContext } from 'node:vm';
 import express from 'express';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { keepPrototypes } from './app-server.ts';
 
 const servers: Server[] = [];
@@ -70,4 +72,18 @@ test('gives a prototype that an app has made for one request to no other', async
     res.end();
   };
   expect(await ask(createServer(), personal, ['/me', '/', '/'])).toEqual([own, own, own]);
+});
+
+test('gives requests and responses room for the properties that middleware adds, so that V8 keeps them fast', async () => {
+  setFlagsFromString('--allow-natives-syntax');
+  onTestFinished(() => setFlagsFromString('--no-allow-natives-syntax'));
+  const isFast = runInThisContext('(object) => %HasFastProperties(object)') as (object: object) => boolean;
+  const forms: boolean[][] = [];
+  const app = express().get('/', (req, res) => {
+    Object.assign(req, { session: 1, sessionID: 1, sessionStore: 1, user: 1, cookies: 1, body: 1 });
+    forms.push([isFast(req), isFast(res)]);
+    res.end();
+  });
+  await ask(createServer(), app, Array(20).fill('/'));
+  expect(forms.at(-1)).toEqual([true, true]);
 });
