@@ -15,11 +15,3 @@ export function openBrowser(args: readonly string[] = []): Promise<Browser> {
   // Chromium has no sandbox for root.
   return chromium.launch({ executablePath, args: [...args, ...(process.getuid?.() === 0 ? ['--no-sandbox'] : [])] });
 }
-
-/** The CPU time of Chromium's renderer processes in seconds, as Chromium reports it. */
-export async function pageSeconds(browser: Browser): Promise<number> {
-  const session = await browser.newBrowserCDPSession();
-  const { processInfo } = await session.send('SystemInfo.getProcessInfo');
-  await session.detach();
-  return processInfo.filter(({ type }) => type === 'renderer').reduce((sum, { cpuTime }) => sum + cpuTime, 0);
-}
