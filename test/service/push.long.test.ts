@@ -350,3 +350,32 @@ describe('a service of 0.8.0 whose pushes get a test', () => {
     expect(await app.get('/checkout')).toBe('first');
   });
 });
+
+describe('a running service of 0.9.0 whose pushes have a test', () => {
+  const app = appAt(host, '/srv/kept', 8150);
+  const upgrade = `cp /srv/shop/${tarballName} new.tgz\nnpm install ./new.tgz`;
+  const refused = 'Nothing was deployed: the test has failed';
+
+  test('is upgraded without a failed request, and its old hook runs the test', async () => {
+    await app.create('/srv/0.9.0.tgz');
+    await app.run(
+      `${app.install} --git --nodes 2 --test 'test ! -e broken && curl -fsS $BASE_URL/' --test-timeout 90s`,
+    );
+    await app.run(upgrade);
+    await host.underLoad('http://127.0.0.1:8150/', async () => {
+      expect(await app.push('cp /srv/kept/{new.tgz,package*.json} .')).toContain('serves all users');
+      await app.run('systemctl restart kept');
+    });
+    const runningRelease = await app.run(`node -p "require('/var/lib/kept/limpet/cluster.json').release.version"`);
+    expect(`limpet-${runningRelease}.tgz`).toBe(tarballName);
+    expect(await app.push('touch broken')).toContain(refused);
+  });
+
+  test("keeps the test and its time limit from root's record at the next install", async () => {
+    const hook = '/var/lib/kept/repo.git/hooks/post-receive';
+    await app.run(`rm ${hook}\nlimpet service install`);
+    expect(await host.run(`cat ${hook}`)).toContain('--test-timeout=90000ms');
+    expect(await app.push('true')).toContain(refused);
+    expect(await app.push('rm broken')).toContain('serves all users');
+  });
+});

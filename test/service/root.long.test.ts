@@ -182,11 +182,11 @@ describe.each([
   });
 });
 
-describe('a running service of 0.8.0', () => {
+describe('a running service of 0.9.0', () => {
   const app = appAt(host, '/srv/busy', 8210);
 
   test('is upgraded under load, and fails no request and loses no write', async () => {
-    await app.create('/srv/0.8.0.tgz');
+    await app.create('/srv/0.9.0.tgz');
     await app.run(`cp /srv/shop/app.mjs .\n${app.install}`);
     await host.underLoad('http://127.0.0.1:8210/', () =>
       app.run(`npm install /srv/shop/${tarballName}\nsystemctl restart busy`),
