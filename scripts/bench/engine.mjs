@@ -22,15 +22,8 @@ export function makeLogFolder() {
   return folder;
 }
 
-export function startEngine({
-  folder = makeLogFolder(),
-  node = 'n1',
-  ring = [node],
-  view = 1,
-  bytesMax,
-  done = () => {},
-} = {}) {
-  const log = new SessionLog({ folder, name: `${node}.1`, bytesMax });
+export function startEngine({ folder, node, ring, done }) {
+  const log = new SessionLog({ folder, name: `${node}.1` });
   const { timeOrigin } = performance;
   const engine = new LogEngine({
     node,
@@ -48,18 +41,18 @@ export function startEngine({
     now: () => timeOrigin + performance.now(),
     done,
   });
-  engine.enter(viewOf(view, ring));
+  engine.enter(viewOf(1, ring));
   return { engine, log };
 }
 
 let requests = 0;
 
 /** One request that sets attributes, in a new session when `id` is null. Gives the id. */
-export function write(engine, id, set, answer = null) {
+export function write(engine, id, set) {
   requests += 1;
   const request = requests.toString(16).padStart(32, '0');
   const held = id === null ? engine.create(engine.mint(null), request) : engine.open(id, request);
-  const input = { change: { set, remove: [] }, destroy: false, carries: [], answer, keyed: null, bury: null };
+  const input = { change: { set, remove: [] }, destroy: false, carries: [], answer: null, keyed: null, bury: null };
   const { kind } = engine.commit(held, request, input);
   engine.delivered(held, request);
   engine.close(held.id, request);
