@@ -13,7 +13,17 @@ const key = fc.oneof(
   fc.constantFrom('', '__proto__', '01', '1a', '1e3', '1.5'),
   fc.constantFrom(2 ** 31 - 1, 2 ** 31, 2 ** 32 - 2, 2 ** 32 - 1, 2 ** 32, 4_006_381_333_931).map(String),
 );
-/** V8 writes a whole number as a double if objects of the same shape have had a fraction in its place. */
+/**
+ * V8 writes a whole number as a double if objects of the same shape have had a double in its place. fast-check may hand over its whole
+ * numbers as doubles, which `| 0` converts.
+ */
+const objectOf = (entries: readonly (readonly [string, unknown])[]): object =>
+  Object.fromEntries(
+    entries.map(([name, value]) => [
+      name,
+      typeof value === 'number' && Object.is(value | 0, value) ? value | 0 : value,
+    ]),
+  );
 const valueWith = (number: fc.Arbitrary<number>) =>
   fc.letrec((tie) => ({
     value: fc.oneof(
@@ -26,7 +36,7 @@ const valueWith = (number: fc.Arbitrary<number>) =>
       fc.uint8Array().map((bytes) => Buffer.from(bytes)),
       fc.array(number, { minLength: 60, maxLength: 70 }),
       fc.array(tie('value'), { maxLength: 4 }),
-      fc.array(fc.tuple(key, tie('value')), { maxLength: 4 }).map((entries) => Object.fromEntries(entries)),
+      fc.array(fc.tuple(key, tie('value')), { maxLength: 4 }).map(objectOf),
       fc.array(fc.tuple(text, tie('value')), { maxLength: 4 }).map((entries) => new Map(entries)),
     ),
   })).value;
