@@ -72,3 +72,18 @@ test.each(ends)('throws nothing after %s in the middle of an HTTP/2 response', a
     expect(thrown).toEqual([]);
   }
 });
+
+test('writes a response frame by frame, so that each of many streams on a slow connection shows progress', async () => {
+  const { stream, down } = await arrive();
+  const pieceLengths: number[] = [];
+  const write = stream._write.bind(stream);
+  stream._write = (piece, encoding, done) => {
+    pieceLengths.push(piece.length);
+    write(piece, encoding, done);
+  };
+  down.head(200, '', []);
+  down.write(Buffer.alloc(60_000));
+  down.end();
+  await new Promise((resolve) => stream.once('finish', resolve));
+  expect(pieceLengths).toEqual([16_384, 16_384, 16_384, 10_848]);
+});
