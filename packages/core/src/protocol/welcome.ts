@@ -80,7 +80,7 @@ export interface Release {
 }
 
 /** All packages must have this version; a test checks it. */
-export const release: Release = { version: '0.10.0', contract: 3 };
+export const release: Release = { version: '1.0.0', contract: 3 };
 
 /** The other release's version if it is incompatible with this one, otherwise null. `written`: its unvalidated `release`. */
 export function findOtherRelease(written: unknown): string | null {
