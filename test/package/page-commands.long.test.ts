@@ -72,6 +72,13 @@ test.each(ofVersions)('succeed at $place', async ({ place, commands }) => {
   await run(place, isGoingOn ? ['limpet canary start new.js', ...commands] : commands);
 });
 
+test("the README's deploy works twice, and leaves the file of the running version alone", async () => {
+  const run = await startReader(2);
+  const { place = '', commands = [] } = ofVersions.find((one) => one.place.startsWith('README.md')) ?? {};
+  const copies = 'test $(ls app-*.mjs | wc -l) = 2';
+  await run(place, [...commands, ...commands, copies]);
+});
+
 /** Stands in for the pages' example upstreams, whose addresses may be real machines in the tester's network. */
 async function startUpstream(): Promise<string> {
   const server = createServer((_request, response) => response.end('ok')).listen(0, '127.0.0.1');

@@ -14,6 +14,8 @@ import { setupMs, tarballName } from './prepare.ts';
 const site = 'https://shop.localhost/';
 /** It returns when the requests that have waited are served. On a busy machine, restarts without it would pile them up. */
 const catchUp = `curl -fsS ${site}`;
+/** It opens no session, and so counts no visit. */
+const probe = `curl -fsS ${site}secret`;
 const taken = new Set<string>();
 
 /** The commands of each block below the heading, for the test's host name. */
@@ -33,7 +35,8 @@ const [startCaddy = ''] = blocksOf('A proxy in front');
 const [leaveCaddy = '', backToCaddy = ''] = blocksOf('Change over');
 const [startNginx = ''] = blocksOf('nginx instead of Caddy');
 const [check = ''] = blocksOf('3. Check');
-const [installPrometheus = '', startPrometheus = ''] = blocksOf('4. Monitor');
+const [addFiles = ''] = blocksOf('4. Add uploads and SQLite');
+const [installPrometheus = '', startPrometheus = ''] = blocksOf('5. Monitor');
 const [reload = '', changeFlag = ''] = blocksOf('Change the configuration');
 const [acceptPushes = '', firstPush = ''] = blocksOf('From a git push to a deploy');
 const [testPushes = ''] = blocksOf('Test each push');
@@ -65,10 +68,17 @@ describe('a new machine with --domain', () => {
     await startAuthority(host);
     const installed = await host.run([acceptTerms, ...others].join('\n'));
     expect(installed).toContain(`shop serves on ${site}`);
-    expect(installed).not.toContain('warning');
+    // The test's app has files to write, which step 4 allows.
+    expect(installed.replace(/^.* read-only for the app\. .*$/m, '')).not.toContain('warning');
     expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
     expect(await host.run(`${tryRenewal} 2>&1`)).toContain('all simulated renewals succeeded');
     expect((await host.run(check)).match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
+  });
+
+  test('lets the app save an upload and a row after step 4', async () => {
+    expect(await host.run(`${addFiles} 2>&1`)).not.toContain('warning');
+    const put = (path: string): Promise<string> => host.run(`curl -fsS -X PUT -d text ${site}${path}`);
+    expect([await put('uploads/a'), await put('rows/a')]).toEqual(['saved', 'saved']);
   });
 
   test('fails no request during a reload, and keeps the session over a change of flags and a reboot', async () => {
@@ -104,10 +114,11 @@ describe('a new machine with Caddy', () => {
 
   test('serves with TLS, and keeps a session over a kill and a restart', async () => {
     expect(await host.run(startBehindProxy)).toContain('shop serves on 127.0.0.1:8080');
+    await host.run(addFiles);
     expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
     await host.run(startCaddy);
     await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
-    await host.until(`curl -fsS ${site}healthz`);
+    await host.until(probe);
     await expectOwnFiles('installed');
     const output = await host.run(check);
     expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
@@ -128,6 +139,7 @@ describe('a new machine with Caddy', () => {
 
   test('is monitored, and a drain raises no alert', async () => {
     await host.run(installPrometheus);
+    await host.run(`curl -fsS ${site}healthz`);
     const page = readFileSync(join(repositoryRoot, 'docs/production.md'), 'utf8');
     host.write('/etc/prometheus/prometheus.yml', /prometheus\.yml`:\n\n```yaml\n(.*?)```/s.exec(page)?.[1] ?? '');
     await host.until('curl -fsS http://127.0.0.1:9090/-/ready');
@@ -231,10 +243,10 @@ describe('a service of 0.9.0, behind Caddy', () => {
   afterAll(() => host.remove(), setupMs);
 
   test('keeps its units and its sessions over an upgrade, and fails no request during ten restarts', async () => {
-    const install = startBehindProxy.split('\n').at(-1);
-    await host.run(`npm install ../0.9.0.tgz express express-session\n${install}\n${startCaddy}`);
+    const install = startBehindProxy.split('\n').at(-1)?.replace(' --compress', '');
+    await host.run(`npm install ../0.9.0.tgz express express-session\n${install}\n${addFiles}\n${startCaddy}`);
     await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
-    await host.until(`curl -fsS ${site}healthz`);
+    await host.until(probe);
     expect(await visit(host)).toBe('visit 1');
     const units = await host.run('systemctl cat shop.service shop.socket');
     await host.run(`npm install ./${tarballName}`);
@@ -253,7 +265,7 @@ describe('a service of 0.9.0, behind Caddy', () => {
     expect(await host.run(leaveCaddy)).toContain(`shop serves on ${site}`);
     expect(await visit(host)).toBe('visit 4');
     await host.run(backToCaddy);
-    await host.until(`curl -fsS ${site}healthz`);
+    await host.until(probe);
     expect(await visit(host)).toBe('visit 5');
   });
 });

@@ -2,7 +2,9 @@ const parts = 'scripts/checks/parts.ts';
 
 /** The steps of docs/production.md, docs/pushes.md and docs/upgrades.md that change a server. */
 const serverSteps = [
-  'npx limpet service install app.mjs --domain shop.example --writable uploads --writable shop.db --preset production --nodes auto --admin-port 9190 --health-path /healthz',
+  'npx limpet service install app.mjs --domain shop.example --preset production --compress',
+  'limpet service install --writable uploads --writable shop.db',
+  'limpet service install --admin-port 9190 --health-path /healthz',
   'apt-get update && apt-get install -y certbot',
   'certbot renew --dry-run',
   'systemctl disable --now caddy',
