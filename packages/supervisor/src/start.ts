@@ -14,7 +14,7 @@ import { prepareCluster } from './cluster/prepare.ts';
 import { runQuery } from './cluster/queries.ts';
 import { watchQuietness } from './cluster/quiet.ts';
 import { reloadCluster } from './cluster/reload.ts';
-import { collectReports, hasRegularReports, readRates } from './cluster/reports.ts';
+import { collectReports, hasRegularReports, readRates, sampleResponses } from './cluster/reports.ts';
 import { reportInstanceZero } from './cluster/restart-advice.ts';
 import { RunDirectoryGuard } from './cluster/run-directory-guard.ts';
 import { describeCluster, type Status, snapshotOf } from './cluster/status.ts';
@@ -197,15 +197,14 @@ const adminBackendOf = (cluster: ClusterContext): AdminBackend => ({
 
 /** Starts what the supervisor does periodically, and returns the function that ends it. */
 function startTasks(cluster: ClusterContext): () => void {
-  const { workers, balancers } = cluster;
+  const { balancers } = cluster;
   const { pace } = cluster.environment;
   const stops = [
     watchQuietness(cluster),
     pace.every(beatMs, () => cluster.health.tick()),
     pace.every(operationTickMs, () => {
       cluster.health.killDebugged(cluster.desired.now.restarts);
-      cluster.versionTotals.sample(cluster.state.slots);
-      cluster.judge.sample(workers.all, performance.now());
+      sampleResponses(cluster);
       cluster.operations.step({ kind: 'tick' });
       reportInstanceZero(cluster);
     }),

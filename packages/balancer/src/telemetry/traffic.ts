@@ -8,7 +8,7 @@ import {
   type SessionId,
   type UserLoad,
 } from '@limpet/core';
-import { every } from '@limpet/transport';
+import { every, processPace } from '@limpet/transport';
 import type { Downstream } from '../http/downstream.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 
@@ -62,6 +62,8 @@ export class Traffic {
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null) return;
+    // A quiet cluster's report may span ten seconds, in which a short outage would look like errors among served requests.
+    if (status >= 500) processPace.requestTurn();
     if (route.isDroppedWrite) counts.counters.droppedWrites += 1;
     if (route.attempts.refusingQueue !== null)
       this.#counterOf(route.attempts.refusingQueue).counters.queueRefusals += 1;

@@ -17,7 +17,16 @@ export async function collectReports(cluster: ClusterContext): Promise<void> {
   // A process of an earlier release wakes the cluster for each request, so its last report is current.
   const peers = [...control.of('app'), ...control.of('balancer')].filter(({ takesPings }) => takesPings);
   await Promise.all(peers.map((peer) => ping(cluster, peer, true)));
-  if (!hasRegularReports(cluster)) readRates(cluster);
+  if (hasRegularReports(cluster)) return;
+  readRates(cluster);
+  // The next turn may be ten seconds away, and would give these responses its own time.
+  sampleResponses(cluster);
+}
+
+/** Gives the responses that the balancers have reported since the last call to their versions, and to the judge. */
+export function sampleResponses({ versionTotals, state, judge, workers }: ClusterContext): void {
+  versionTotals.sample(state.slots);
+  judge.sample(workers.all, performance.now());
 }
 
 /** Whether the processes report at their usual intervals, and have done so since the cluster woke. */

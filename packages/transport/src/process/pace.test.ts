@@ -123,6 +123,16 @@ describe('a quiet pace', () => {
     expect([runs, pace.isQuiet]).toEqual([[5, 100, 1_000], true]);
   });
 
+  test('takes a turn each second while turns are requested, and stays quiet', () => {
+    const [pace, runs] = startIdle();
+    runs.length = 0;
+    for (let ms = 0; ms < 3 * quietTurnMsMin; ms += 10) {
+      pace.requestTurn();
+      vi.advanceTimersByTime(10);
+    }
+    expect([runs.filter((ms) => ms === 1_000).length, pace.isQuiet]).toEqual([3, true]);
+  });
+
   test('wakes when much work gathers between two turns, and is active only while that lasts', () => {
     const [pace] = startIdle();
     pace.addWork(activeFromBatches);

@@ -78,6 +78,11 @@ export class Pace {
     else if (this.#isQuiet && !hadBatch && this.#batches >= 1) this.onTurnDue();
   }
 
+  /** Asks for a turn as a batch of work does, but keeps the cluster quiet however often it is called. */
+  requestTurn(): void {
+    if (this.#isQuiet && this.#batches < 1) this.addWork(1);
+  }
+
   /** Runs all tasks now. In a quiet cluster the time until the next turn begins again. */
   takeTurn(): void {
     if (this.#isQuiet) this.#startTurns();
