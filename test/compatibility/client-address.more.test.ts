@@ -3,8 +3,9 @@ import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, test } from 'vitest';
-import { drawRequest, serveApp, stopWorkers } from '../apps/worker.ts';
+import { drawRequest, serveApp, startApp, stopWorkers } from '../apps/worker.ts';
 import { startCluster } from '../support/cluster.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 afterEach(stopWorkers);
 
@@ -60,6 +61,34 @@ describe.each(['express', 'express4', 'fastify', 'koa'])('an app of %s that coun
     for (const client of [proxied, direct])
       expect(JSON.parse((await worker.ask('/', client)).body)).toMatchObject(named);
     if (framework === 'express') expect(JSON.parse((await worker.ask('/', proxied)).body).chain).toBe(chain);
+  });
+});
+
+describe("an app with SvelteKit's ADDRESS_HEADER", () => {
+  test.each([[['X-Forwarded-For']], [['x-forwarded-for', '2']], [['X-Real-IP']]])(
+    'passes the check of --ready-path with %j',
+    async (args) => {
+      const worker = await startApp('forwarded-address.cjs', { args, welcome: { readyPath: '/' } });
+      const result = await waitUntil(() => worker.messages.find(({ kind }) => ['ready', 'not-ready'].includes(kind)));
+      expect(result.kind).toBe('ready');
+    },
+  );
+
+  test.each([
+    ['1', '192.0.2.7', '192.0.2.7, 10.0.0.5'],
+    ['2', '192.0.2.7, 10.0.0.5', '192.0.2.7, 10.0.0.4, 10.0.0.5'],
+  ])('is warned once, and only of an address more than its XFF_DEPTH of %s', async (depth, right, longer) => {
+    const worker = await serveApp('forwarded-address.cjs', { args: ['X-Forwarded-For', depth] });
+    const warningsAfter = async (chain: string, sequence: number): Promise<readonly string[] | undefined> => {
+      await worker.ask('/', { headers: { 'x-forwarded-for': chain } });
+      // The reply follows any warning on the same link.
+      worker.tell({ kind: 'check-modules', sequence });
+      await waitUntil(() => worker.messages.some((one) => one.kind === 'changed-module' && one.sequence === sequence));
+      return worker.messages.findLast((one) => one.kind === 'app-settings')?.warnings;
+    };
+    expect(await warningsAfter(right, 1)).toEqual([]);
+    for (const sequence of [2, 3])
+      expect(await warningsAfter(longer, sequence)).toEqual([expect.stringContaining('ADDRESS_HEADER')]);
   });
 });
 

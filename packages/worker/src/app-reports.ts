@@ -4,6 +4,7 @@ import type { ServerSettings } from '@limpet/core';
 import { contextOf } from './admission/worker-request.ts';
 import type { ControlClient } from './control/control-client.ts';
 import { watchHopCount } from './http/proxy-trust.ts';
+import { watchAddressHeader } from './http/sveltekit.ts';
 import { describeChanges, findFirstWrite, listChangedModules } from './process/app-modules.ts';
 import { watchTiedChildren } from './process/tied-children.ts';
 
@@ -19,10 +20,11 @@ export function startAppReports(
   let pids: readonly number[] = [];
   const sendSettings = (): void => void (server !== null && control.send({ kind: 'app-settings', server, warnings }));
   const sendChildren = (): void => void control.send({ kind: 'children', pids });
-  watchHopCount((text) => {
+  const warn = (text: string): void => {
     warnings = [...warnings, text];
     sendSettings();
-  });
+  };
+  watchHopCount(warn);
   watchTiedChildren((tied) => {
     pids = tied;
     sendChildren();
@@ -47,6 +49,7 @@ export function startAppReports(
   return (chosen) => {
     // An app may set the same value in every request.
     if (JSON.stringify(chosen) === JSON.stringify(server)) return;
+    if (server === null) watchAddressHeader(warn);
     server = { ...chosen };
     sendSettings();
   };

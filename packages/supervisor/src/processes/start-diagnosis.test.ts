@@ -27,10 +27,11 @@ test.each([
 test.each([
   ['TypeError: process.send is not a function', '@socket.io/cluster-adapter/dist', 'limpet/socket.io'],
   ['Error: not worker', '@socket.io/sticky', 'limpet/socket.io'],
+  ['TypeError: process.send is not a function', 'rate-limiter-flexible/lib/RateLimiterCluster', 'RateLimiterRedis'],
   ['TypeError: process.send is not a function', 'shop', '--wait-ready'],
 ])('answers "%s" from %s with %s alone', (error, folder, remedy) => {
   const found = findRemedy(error, [error, `    at send (/app/node_modules/${folder}/index.js:50:17)`]);
-  expect(found?.match(/limpet\/socket\.io|--wait-ready/g)).toEqual([remedy]);
+  expect(found?.match(/limpet\/socket\.io|RateLimiterRedis|--wait-ready/g)).toEqual([remedy]);
 });
 
 test("has no remedy for the app's own errors", () => {

@@ -114,7 +114,10 @@ export function findRemedy(error: string, output: readonly string[] = []): strin
   // Limpet handles the app's own `listen`, which therefore never fails this way.
   if (/EADDRINUSE.*:\d+$/.test(error))
     return 'a child process or a preload of the app opens a port that Limpet cannot share between the nodes: start the server directly instead of its launcher, or import the preload in the first line of the app';
-  if (error.includes('process.send is not a function')) return 'the app calls process.send: start with --wait-ready';
+  if (error.includes('process.send is not a function'))
+    return output.some((line) => /\bat .*RateLimiterCluster/.test(line))
+      ? 'RateLimiterCluster works only under node:cluster or pm2: use a limiter with a store, such as RateLimiterSQLite or RateLimiterRedis'
+      : "the app calls process.send: if it sends 'ready', start with --wait-ready. Limpet passes no other message on, because it is no primary of node:cluster";
   if (error.includes('strip-only mode') || needsTsx(error))
     return 'Node by itself runs only a part of TypeScript. If the project needs tsx, install it and start with limpet start tsx <file>, or with --node-args "--import tsx"';
   return null;

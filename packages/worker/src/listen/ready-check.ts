@@ -1,5 +1,6 @@
-import { request } from 'node:http';
+import { type OutgoingHttpHeaders, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readForwardedDepth } from '../http/sveltekit.ts';
 
 const pauseMs = 250;
 /** An app that is still starting may never respond to a request that came too early. */
@@ -31,10 +32,16 @@ export async function awaitReadyPath(check: ReadyCheck): Promise<void> {
   }
 }
 
+/** Real requests name their client, so an app may insist on that. X-Forwarded-Proto is left out, because a redirect would count as ready. */
+function addressHeaders(): OutgoingHttpHeaders {
+  const addresses = Array.from({ length: readForwardedDepth() ?? 1 }, () => '127.0.0.1');
+  return { 'x-forwarded-for': addresses.join(', '), 'x-real-ip': '127.0.0.1' };
+}
+
 /** Resolves with the status, or with null if no response comes. */
 function ask({ path, host, socketPath }: ReadyCheck): Promise<number | null> {
   return new Promise((resolve) => {
-    const headers = { host, 'user-agent': 'limpet-check', accept: '*/*' };
+    const headers = { host, 'user-agent': 'limpet-check', accept: '*/*', ...addressHeaders() };
     const sent = request({ socketPath, path, headers, agent: false, timeout: responseMs }, (response) => {
       const { statusCode = 0 } = response.on('error', () => {}).resume();
       resolve(statusCode);
