@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Checkpoint } from '../base/version-verdict.ts';
-import { evidenceMs } from './response-history.ts';
+import { evidenceMs, withoutBursts } from './response-history.ts';
 import { firstMomentMs, firstReportMs, ResponseJudge } from './response-judge.ts';
 import { noTraffic } from './traffic.ts';
 
@@ -86,12 +86,13 @@ describe('a version', () => {
   function judgeAfter(
     ...reports: readonly (readonly [atMs: number, requests: number, errors: number, clientErrors?: number])[]
   ) {
-    let total = { requests: 0, errors: 0, clientErrors: 0 };
+    let total = noTraffic;
     let replaced = noTraffic;
     const figures = { responsesOf: () => total, requestsOf: (name: string) => (name === 'v1' ? total : replaced) };
     const judge = new ResponseJudge(figures, { readyPath: null, readyTimeoutMs: 60_000, watch: false }, () => {});
     for (const [atMs, requests, errors, clientErrors = 0] of reports) {
       total = {
+        ...total,
         requests: total.requests + requests,
         errors: total.errors + errors,
         clientErrors: total.clientErrors + clientErrors,
@@ -288,6 +289,84 @@ describe("a burst of the old version's errors", () => {
 
   test.each(sites)('excuses no broken release, and hinders no sound one: %o', (site) => {
     expect([isRolledBack(site, 1 / 3), isRolledBack(site, site.share)]).toEqual([true, false]);
+  });
+});
+
+describe('outages of the old version', () => {
+  /** `seconds`: how long the old version serves and fails, in turn. Then the new one fails `newShare` for 15 s. */
+  function isRolledBack(perSecond: number, seconds: readonly number[], newShare: number): boolean {
+    const { judge, report } = deployAt(1_000 * seconds.reduce((sum, one) => sum + one));
+    for (const [at, length] of seconds.entries())
+      for (let second = 0; second < length; second += 1) report(perSecond, (at % 2) * perSecond);
+    for (let second = 0; second < 15; second += 1) report(perSecond, newShare * perSecond);
+    return failureOf(judge, byDefault, 'v1') !== null;
+  }
+
+  test.each([
+    [20, [12, 7, 20, 5, 2]],
+    [20, [60, 5, 3, 5, 0]],
+    [5, [600, 7, 20, 5, 2]],
+    [100, [60, 4, 10, 4, 10, 4, 1]],
+  ])('excuse no broken release at %d requests a second, if they are short: %j', (perSecond, seconds) => {
+    expect([0.4, 0].map((share) => isRolledBack(perSecond, seconds, share))).toEqual([true, false]);
+  });
+
+  test('excuse a release that meets a long one too', () => {
+    expect(isRolledBack(20, [600, 25], 1)).toBe(false);
+  });
+});
+
+test('takes no clump for an outage because one of two balancers has reported nothing else in that second', () => {
+  const history = Array.from({ length: 60 }, (_, second) => [
+    { atMs: 1_000 * second, readyAt: 0, requests: 20, errors: 0 },
+    ...(second % 10 === 5 ? [{ atMs: 1_000 * second + 250, readyAt: 0, requests: 25, errors: 25 }] : []),
+  ]).flat();
+  expect(withoutBursts(history, 60_000)).toEqual(history);
+});
+
+describe("the refusals of a version's queues", () => {
+  /** Twenty requests come each second. v2 is ready after 120 s, and `refusedAt` says how many each version refuses in a second. */
+  function failureAt(
+    lastSecond: number,
+    refusedAt: (name: string, second: number) => number,
+    version: Version = byDefault,
+    replaced: string | null = 'v1',
+  ): string | null {
+    const totals = new Map<string, typeof noTraffic>();
+    const requestsOf = (name: string) => totals.get(name) ?? noTraffic;
+    const options = { readyPath: null, readyTimeoutMs: 60_000, watch: false };
+    const judge = new ResponseJudge({ responsesOf: () => noTraffic, requestsOf }, options, () => {});
+    const next = { slot: { id: 'n3', version: { name: 'v2' } }, incarnation: 1, readyAt: 120_000 };
+    for (let second = 1; second <= lastSecond; second += 1) {
+      for (const name of second > 120 ? ['v1', 'v2'] : ['v1']) {
+        const [{ requests, queueRefusals }, refused] = [requestsOf(name), refusedAt(name, second)];
+        totals.set(name, { ...noTraffic, requests: requests + 20 - refused, queueRefusals: queueRefusals + refused });
+      }
+      judge.sample(second > 120 ? [old, next] : [old], 1_000 * second);
+    }
+    return failureOf(judge, version, replaced);
+  }
+  const ofNew = (refused: number) => (name: string) => (name === 'v2' ? refused : 0);
+
+  test('fail a deploy if they are most of its requests, with the way to overrule that', () => {
+    expect(failureAt(140, ofNew(10))).toBeNull();
+    expect(failureAt(140, ofNew(11))).toMatch(/refused 110 of its last 200 requests, and none for v1 .* --errors 100$/);
+  });
+
+  test('may be as many as --errors allows, and fail no canary', () => {
+    const failsWith = (errorsMax: number | null) => failureAt(140, ofNew(15), { name: 'v2', errorsMax }) !== null;
+    expect([1, 70, 75, 100, null].map(failsWith)).toEqual([true, true, false, false, false]);
+    expect(failureAt(140, ofNew(20), byDefault, null)).toBeNull();
+  });
+
+  test('do not count in its first moment', () => {
+    expect(failureAt(124, (name, second) => (second < 124 ? ofNew(20)(name) : 0))).toBeNull();
+  });
+
+  test('do not count if the old version has refused one since a minute before the deploy, however long that takes', () => {
+    const failsAfter = (oldSecond: number) =>
+      failureAt(400, (name, second) => (name === 'v2' ? 20 : Number(second === oldSecond))) !== null;
+    expect([59, 61, 200].map(failsAfter)).toEqual([true, false, false]);
   });
 });
 
