@@ -36,7 +36,7 @@ const groups = {
   storage: [...restOf(sessionLogOptions), 'storeTrouble', 'connectRedis', 'allMachines', 'copies'],
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol'],
-  load: ['balancers', 'rebalance', 'lane'],
+  load: ['balancers', 'rebalance', 'compress', 'lane'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],
   clientLimits: restOf(clientLimitOptions),
   sessionLimits: restOf(sessionLimitOptions),

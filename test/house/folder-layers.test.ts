@@ -7,7 +7,7 @@ import { readTree, repositoryRoot } from './tree.ts';
 const foldersByPackage = {
   balancer: [
     ...['rules', 'limits', 'log', 'connection', 'http', 'affinity', 'state', 'telemetry', 'upstream', 'pools'],
-    ...['proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
+    ...['compression', 'proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
   ],
   limpet: ['package-files.ts', 'command', 'drill', 'service', 'cli', 'library'],
 };

@@ -26,7 +26,9 @@ export interface Downstream {
   readonly bytes: number;
   readonly isGone: boolean;
   /** The client's connection, for NTLM and Negotiate authentication. */
-  readonly connection?: EventEmitter;
+  readonly connection?: EventEmitter | undefined;
+  /** The client speaks HTTP/1.0, which has no chunks. */
+  readonly isHttp10?: boolean;
   listener: DownstreamListener | null;
   interim(status: number, lines: readonly string[]): void;
   /** `isUntilClose`: closing the connection ends the body, so no other framing may be added. */
@@ -86,9 +88,13 @@ export class ClientDownstream implements Downstream {
     response.on('error', () => {});
   }
 
+  get isHttp10(): boolean {
+    return this.#request.httpVersion !== '1.1';
+  }
+
   interim(status: number, lines: readonly string[]): void {
     // HTTP/1.0 knows no interim responses (RFC 9110 §15.2).
-    if (this.#request.httpVersion !== '1.1' || this.#response.headersSent) return;
+    if (this.isHttp10 || this.#response.headersSent) return;
     let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
     for (let at = 0; at + 1 < lines.length; at += 2) head += `${lines[at]}: ${lines[at + 1]}\r\n`;
     // Not by writeEarlyHints(): it throws on links that it does not understand, and knows no other interim status.
@@ -218,8 +224,12 @@ export function sendHead(downstream: Downstream, head: ResponseHead): void {
   downstream.flush();
 }
 
-/** Sends a buffered response to a downstream that has no `whole`. */
-export function sendInPieces(downstream: Downstream, head: ResponseHead, body: readonly BodyChunk[]): void {
+/** Sends a buffered response. */
+export function sendWhole(downstream: Downstream, head: ResponseHead, body: readonly BodyChunk[]): void {
+  if (downstream.whole !== undefined) {
+    downstream.whole(head, body);
+    return;
+  }
   downstream.head(head.status, head.statusText, head.lines);
   for (const chunk of body) downstream.write(bufferOf(chunk));
   downstream.end();

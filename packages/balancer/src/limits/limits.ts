@@ -24,6 +24,10 @@ export const liveBodyMs = 200;
 export const bodyBufferBytesMax = 64 * 1024 * 1024;
 /** A response with a known length up to this size is buffered, so that the request can be retried if the worker dies midway. */
 export const bufferedBytesMax = 64 * 1024;
+/** A shorter body is not compressed: it fits into one packet as it is. */
+export const compressedBytesMin = 1024;
+/** Once more of a response than this waits to be compressed, no more of it is read in that turn of the event loop. */
+export const batchBytesMax = 64 * 1024;
 /** Requests that may wait for a connection to one member. Further ones get a 503. */
 export const queueMax = 1_024;
 /** Requests that may wait for one node under --node-requests. Further ones get a 503. */

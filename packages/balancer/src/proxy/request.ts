@@ -10,12 +10,13 @@ import type {
 } from '@limpet/core';
 import { assert, internalHeaders, isReplayable, isSafe, Memo, parseIdempotencyDigests } from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
+import { CompressingDownstream } from '../compression/compressing-downstream.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { ByteRange, ByteSource } from '../connection/bytes.ts';
 import { hasHungUp } from '../connection/closing.ts';
 import { exceptions } from '../connection/exceptions.ts';
 import type { Downstream } from '../http/downstream.ts';
-import { sendInPieces, sendPage } from '../http/downstream.ts';
+import { sendPage, sendWhole } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestBody } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
@@ -157,7 +158,7 @@ export class ProxyRequest {
     this.settings = settings;
     this.head = head;
     this.body = body;
-    this.down = down;
+    this.down = settings.compress ? new CompressingDownstream(down, head) : down;
     this.cache = cache;
     this.#sessions = cache.sessionsOf(head, settings);
     this.session = this.#sessions[0] ?? null;
@@ -340,10 +341,8 @@ export class ProxyRequest {
   end(end: FinalResult): void {
     const { down, head } = this;
     if (this.#isEventStream) this.#services.eventStreams.delete(down);
-    if (end.kind === 'buffered') {
-      if (down.whole === undefined) sendInPieces(down, end.head, end.body);
-      else down.whole(end.head, end.body);
-    } else if (end.kind === 'page') {
+    if (end.kind === 'buffered') sendWhole(down, end.head, end.body);
+    else if (end.kind === 'page') {
       const page = renderPage(end.code, { ...end, accept: head.accept, sitePages: this.settings.sitePages });
       this.isDroppedWrite = end.outcome === 'not-executed' && this.hasClientLeft && !isSafe(head.method);
       if (page.status === 502) this.#logBadGateway(end.outcome);

@@ -215,6 +215,13 @@ const table = {
     means: 'Offers HTTP/2 to clients that support it; needs --tls-cert.',
     effect: 'A browser then sends all its requests over one connection. WebSockets still use HTTP/1.1.',
   },
+  compress: {
+    reader: toggle,
+    byDefault: 'false',
+    takes: 'now',
+    means: 'Compresses text, such as pages, scripts and JSON, with Brotli or gzip for clients that accept it.',
+    effect: 'Pages arrive sooner on slow lines, and the balancers need more processor time.',
+  },
   redirectPort: {
     reader: port,
     byDefault: null,

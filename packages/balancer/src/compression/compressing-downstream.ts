@@ -1,0 +1,213 @@
+import type { EventEmitter } from 'node:events';
+import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
+import { runGuarded } from '../connection/exceptions.ts';
+import { type Downstream, type DownstreamListener, sendHead, sendWhole } from '../http/downstream.ts';
+import { HeaderLines } from '../http/header-lines.ts';
+import type { RequestHead } from '../http/request-head.ts';
+import type { ResponseHead } from '../http/response-head.ts';
+import { batchBytesMax, compressedBytesMin } from '../limits/limits.ts';
+import { compressWhole, GzipEncoder } from './encoders.ts';
+import {
+  acceptedCodings,
+  type Coding,
+  forCompressedBody,
+  hasWeakenedTag,
+  isCompressible,
+  withVary,
+} from './negotiation.ts';
+
+type State =
+  /** Everything passes unchanged. */
+  | { readonly kind: 'plain' }
+  /** The head waits for the end of this turn of the event loop, by which the body may be whole. */
+  | { readonly kind: 'waiting'; readonly head: ResponseHead; readonly codings: readonly Coding[] }
+  | { readonly kind: 'streaming'; readonly encoder: GzipEncoder }
+  /** The client has this body already, and gets a 304 at its end. */
+  | { readonly kind: 'discarding'; readonly head: ResponseHead };
+
+const plain: State = { kind: 'plain' };
+
+/**
+ * Compresses a relayed response on its way to any other `Downstream`. What arrives in one turn of the event loop is one batch, which is
+ * compressed and sent at the end of that turn. A body that is whole by then gets the client's preferred coding and a length. Any other
+ * gets gzip, which can go on from one batch to the next without an encoder that stays open.
+ */
+export class CompressingDownstream implements Downstream, DownstreamListener {
+  listener: DownstreamListener | null = null;
+  readonly #client: Downstream;
+  readonly #request: RequestHead;
+  #state = plain;
+  #batch: Buffer[] = [];
+  #batchBytes = 0;
+  #turnEnd: NodeJS.Immediate | null = null;
+  /** False from a refused write to the client until it has drained. */
+  #hasRoom = true;
+
+  constructor(client: Downstream, request: RequestHead) {
+    this.#client = client;
+    this.#request = request;
+    client.listener = this;
+  }
+
+  get status(): number {
+    return this.#client.status;
+  }
+
+  get sinceMs(): number {
+    return this.#client.sinceMs;
+  }
+
+  get bytes(): number {
+    return this.#client.bytes;
+  }
+
+  get isGone(): boolean {
+    return this.#client.isGone;
+  }
+
+  get connection(): EventEmitter | undefined {
+    return this.#client.connection;
+  }
+
+  clientLeft(): void {
+    this.listener?.clientLeft();
+  }
+
+  drained(): void {
+    this.#hasRoom = true;
+    if (this.#turnEnd === null) this.listener?.drained?.();
+  }
+
+  interim(status: number, lines: readonly string[]): void {
+    this.#client.interim(status, lines);
+  }
+
+  /** Limpet's own pages are not compressed. */
+  head(status: number, statusText: string, lines: readonly string[], isUntilClose?: boolean): void {
+    this.#client.head(status, statusText, lines, isUntilClose);
+  }
+
+  relay(head: ResponseHead): void {
+    this.#state = this.#negotiate(head);
+    if (this.#state.kind === 'plain') sendHead(this.#client, head);
+    else this.#awaitTurnEnd();
+  }
+
+  /** `relay` sees to that. */
+  flush(): void {}
+
+  whole(head: ResponseHead, body: readonly BodyChunk[]): void {
+    this.#state = this.#negotiate(head);
+    if (this.#state.kind === 'plain') sendWhole(this.#client, head, body);
+    else {
+      this.#batch = body.map(bufferOf);
+      this.end();
+    }
+  }
+
+  /** A full batch pauses the upstream until the end of the turn, so that a fast download lets other requests go on. */
+  write(chunk: Buffer): boolean {
+    if (this.#state.kind === 'plain') return this.#client.write(chunk);
+    if (this.#state.kind === 'discarding') return true;
+    this.#batch.push(chunk);
+    this.#batchBytes += chunk.length;
+    this.#awaitTurnEnd();
+    return this.#hasRoom && this.#batchBytes <= batchBytesMax;
+  }
+
+  end(trailers?: readonly string[]): void {
+    const state = this.#state;
+    const rest = this.#takeBatch();
+    this.#state = plain;
+    if (state.kind === 'plain') this.#client.end(trailers);
+    else if (state.kind === 'discarding') {
+      this.#client.head(304, '', forCompressedBody(state.head.fields.without((name) => name === 'trailer')));
+      this.#client.end();
+    } else if (state.kind === 'streaming') this.#endCompressed(state.encoder.end(rest), trailers);
+    else this.#sendWhole(state.head, state.codings, rest, trailers);
+  }
+
+  /** The client gets what has arrived, but never the end of the coding. */
+  cut(): void {
+    try {
+      this.#sendBatch();
+    } finally {
+      this.#state = plain;
+      this.#client.cut();
+    }
+  }
+
+  /** Decides by the head what becomes of the body, and adds the lines that hold whether it is compressed or not. */
+  #negotiate(head: ResponseHead): State {
+    if (!isCompressible(head)) return plain;
+    const { method, lines } = this.#request;
+    head.fields = withVary(head.fields);
+    const isCached = hasWeakenedTag(lines, head.fields);
+    // A cache replaces its stored lines with those of a 304.
+    if (head.status === 304 && isCached) head.fields = HeaderLines.ofList(forCompressedBody(head.fields));
+    // Without chunks, a compressed stream would end with its connection, and one that is cut would look whole.
+    if (head.bytes === 0 || this.#client.isHttp10) return plain;
+    // An app that compares If-None-Match as a string does not recognize the weak form of its ETag.
+    if (head.status === 200 && method === 'GET' && isCached) return { kind: 'discarding', head };
+    const codings = acceptedCodings(lines);
+    return codings.length === 0 ? plain : { kind: 'waiting', head, codings };
+  }
+
+  #sendWhole(head: ResponseHead, [coding]: readonly Coding[], body: Buffer, trailers?: readonly string[]): void {
+    if (coding === undefined || body.length < compressedBytesMin) {
+      sendHead(this.#client, head);
+      this.#client.write(body);
+      this.#client.end(trailers);
+      return;
+    }
+    const compressed = compressWhole(coding, body);
+    // Trailers need chunks.
+    const hasTrailers = trailers !== undefined || head.fields.has('trailer');
+    this.#sendCompressedHead(head, coding, hasTrailers ? [] : ['Content-Length', String(compressed.length)]);
+    this.#endCompressed(compressed, trailers);
+  }
+
+  #sendCompressedHead({ status, statusText, fields }: ResponseHead, coding: Coding, more: readonly string[]): void {
+    this.#client.head(status, statusText, [...forCompressedBody(fields), 'Content-Encoding', coding, ...more]);
+  }
+
+  #endCompressed(last: Buffer, trailers?: readonly string[]): void {
+    this.#client.write(last);
+    this.#client.end(trailers && forCompressedBody(HeaderLines.ofList(trailers)));
+  }
+
+  #awaitTurnEnd(): void {
+    this.#turnEnd ??= setImmediate(() =>
+      runGuarded({ destroy: () => this.cut() }, () => {
+        this.#sendBatch();
+        if (this.#hasRoom) this.listener?.drained?.();
+      }),
+    );
+  }
+
+  #sendBatch(): void {
+    const batch = this.#takeBatch();
+    if (this.#state.kind === 'waiting') this.#beginStream(this.#state.head, this.#state.codings);
+    const state = this.#state;
+    if (batch.length === 0 || this.isGone) return;
+    this.#hasRoom = this.#client.write(state.kind === 'streaming' ? state.encoder.write(batch) : batch);
+  }
+
+  #beginStream(head: ResponseHead, codings: readonly Coding[]): void {
+    this.#state = codings.includes('gzip') ? { kind: 'streaming', encoder: new GzipEncoder() } : plain;
+    if (this.#state.kind === 'plain') sendHead(this.#client, head);
+    else {
+      this.#sendCompressedHead(head, 'gzip', []);
+      this.#client.flush();
+    }
+  }
+
+  #takeBatch(): Buffer {
+    const batch = this.#batch;
+    if (this.#turnEnd !== null) clearImmediate(this.#turnEnd);
+    this.#turnEnd = null;
+    this.#batch = [];
+    this.#batchBytes = 0;
+    return batch.length === 1 && batch[0] !== undefined ? batch[0] : Buffer.concat(batch);
+  }
+}

@@ -1,0 +1,54 @@
+// Each call compresses at once, so nothing waits in zlib, and a response holds none of zlib's memory between two calls.
+import { brotliCompressSync, constants, crc32, deflateRawSync } from 'node:zlib';
+import type { Coding } from './negotiation.ts';
+
+/** The result of a call keeps its whole buffer alive while a slow client reads it. Text seldom needs a second one of this size. */
+const chunkSizeFor = (bytes: Buffer): number => constants.Z_MIN_CHUNK + (bytes.length >> 1);
+
+export function compressWhole(coding: Coding, body: Buffer): Buffer {
+  if (coding === 'gzip') return new GzipEncoder().end(body);
+  return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
+}
+
+const noBytes: Buffer = Buffer.alloc(0);
+/** Deflate, without a name or a time, from an unknown system (RFC 1952 §2.3). */
+const gzipHeader: Buffer = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]);
+/** A piece may refer to so many bytes before it. Lines of JSON shrink only by that, and zlib reads them again for each piece. */
+const historyBytes = 8 * 1024;
+
+/** One gzip stream, made of pieces that a client can decode as they arrive. */
+export class GzipEncoder {
+  #header = gzipHeader;
+  /** The last bytes of the body so far, in memory of their own. */
+  #history = noBytes;
+  #checksum = 0;
+  #length = 0;
+
+  write(piece: Buffer): Buffer {
+    const blocks = this.#deflate(piece, constants.Z_SYNC_FLUSH);
+    const recent = piece.subarray(-historyBytes);
+    const earlier = this.#history.subarray(Math.max(0, this.#history.length + recent.length - historyBytes));
+    this.#history = Buffer.concat([earlier, recent]);
+    return blocks;
+  }
+
+  end(piece: Buffer): Buffer {
+    const blocks = this.#deflate(piece, constants.Z_FINISH);
+    const trailer = Buffer.alloc(8);
+    trailer.writeUInt32LE(this.#checksum, 0);
+    trailer.writeUInt32LE(this.#length % 2 ** 32, 4);
+    return Buffer.concat([blocks, trailer]);
+  }
+
+  /** A flush ends at a byte's border, so the blocks of separate calls make one deflate stream. */
+  #deflate(piece: Buffer, finishFlush: number): Buffer {
+    // For an empty buffer, crc32 may return 0 in place of the checksum so far.
+    if (piece.length > 0) this.#checksum = crc32(piece, this.#checksum);
+    this.#length += piece.length;
+    const options = { level: 1, finishFlush, dictionary: this.#history, chunkSize: chunkSizeFor(piece) };
+    const blocks = deflateRawSync(piece, options);
+    const header = this.#header;
+    this.#header = noBytes;
+    return header.length === 0 ? blocks : Buffer.concat([header, blocks]);
+  }
+}
