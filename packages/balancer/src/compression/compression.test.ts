@@ -1,0 +1,290 @@
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { clientLimitsDefault, type Welcome } from '@limpet/config';
+import { nodeIdAt } from '@limpet/core';
+import { afterEach, describe, expect, test } from 'vitest';
+import { Download, download } from '../../testing/decoding-client.ts';
+import { raw, TestCluster, until, type WorkerHandler } from '../../testing/harness.ts';
+import { PoolRig } from '../../testing/pool-rig.ts';
+import { poolOf } from '../../testing/test-upstream.ts';
+
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../../../../test/fixtures/tls/one.${name}.pem`, import.meta.url));
+const http2 = { tls: [{ cert: fixture('cert'), key: fixture('key') }], http2: true };
+const page = readFileSync(new URL('../../DESIGN.md', import.meta.url)).subarray(0, 20_000);
+const script = Buffer.alloc(700_000, page);
+const html = { 'Content-Type': 'text/html' };
+
+const pools = new PoolRig();
+let cluster: TestCluster;
+
+afterEach(async () => {
+  await cluster.close();
+  await pools.close();
+});
+
+interface Way {
+  readonly welcome: Partial<Welcome>;
+  readonly isPool?: boolean;
+}
+
+/** Returns the site's URL. */
+async function start(
+  { welcome: own, isPool }: Way,
+  handler: WorkerHandler,
+  more: Partial<Welcome> = {},
+): Promise<string> {
+  const upstreams = isPool ? { pools: [poolOf([await pools.run('a', handler)])], hasNodes: false } : {};
+  cluster = new TestCluster({ nodes: isPool ? 0 : 2, welcome: { compress: true, ...own, ...upstreams, ...more } });
+  return `${own.http2 ? 'https' : 'http'}://127.0.0.1:${await cluster.start(handler)}/`;
+}
+
+/** Responds with a length, and without a body to HEAD. */
+const sending =
+  (body: Buffer, headers: Record<string, string> = {}): WorkerHandler =>
+  (_, response) =>
+    response.writeHead(200, { ...html, 'Content-Length': body.length, ...headers }).end(body);
+
+/** Begins a request, and leaves its response to the test once the client has the head. */
+async function openStream(way: Way, headers = {}, more: Partial<Welcome> = {}): Promise<[ServerResponse, Download]> {
+  const responses: ServerResponse[] = [];
+  const begin: WorkerHandler = (_, response) => {
+    responses.push(response);
+    response.writeHead(200, { ...html, ...headers }).flushHeaders();
+  };
+  const client = new Download(await start(way, begin, more));
+  await until(() => client.status === 200);
+  return [responses[0] as ServerResponse, client];
+}
+
+/** Writes text that hardly shrinks until the response has had no room for a while. Returns what it has written. */
+async function writeUntilHeld(response: ServerResponse): Promise<Buffer> {
+  const written: Buffer[] = [];
+  while (!response.writableNeedDrain && !response.destroyed) {
+    expect(written.length, 'pieces of 64 KiB that the balancer has taken').toBeLessThan(1_000);
+    const piece = randomBytes(65_536);
+    written.push(piece);
+    if (!response.write(piece))
+      await Promise.race([new Promise((resolve) => response.once('drain', resolve)), sleep(200)]);
+  }
+  return Buffer.concat(written);
+}
+
+const fast: Way = { welcome: { lane: 'fast' } };
+const ways: readonly (readonly [string, Way])[] = [
+  ['the fast lane', fast],
+  ['the careful lane', { welcome: { lane: 'careful' } }],
+  ['HTTP/2', { welcome: http2 }],
+  ['a pool in the fast lane', { ...fast, isPool: true }],
+  ['a pool in the careful lane', { welcome: { lane: 'careful' }, isPool: true }],
+];
+
+describe.each(ways)('--compress with %s', (_, way) => {
+  test('sends a page in the coding that the client prefers, with headers that are true of it', async () => {
+    const stale = { 'Accept-Ranges': 'bytes', 'Content-Digest': 'sha-256=:a:', 'Content-MD5': 'a' };
+    const url = await start(way, sending(page, { ETag: '"a"', Vary: 'Cookie', ...stale }));
+    for (const [accepted, coding] of [
+      ['gzip, br', 'br'],
+      ['gzip, br;q=0.9', 'gzip'],
+    ]) {
+      const { headers, body, received } = await download(url, { headers: { 'accept-encoding': accepted } });
+      expect(body.equals(page)).toBe(true);
+      expect(received.length).toBeLessThan(0.6 * page.length);
+      expect(headers).toMatchObject({ 'content-encoding': coding, 'content-length': String(received.length) });
+      expect(headers).toMatchObject({ etag: 'W/"a"', vary: 'Cookie, Accept-Encoding' });
+      expect(Object.keys(stale).filter((name) => name.toLowerCase() in headers)).toEqual([]);
+    }
+  });
+
+  test('adds only Vary for a client that accepts no coding, and for HEAD', async () => {
+    const url = await start(way, sending(page, { ETag: '"a"' }));
+    for (const options of [{ headers: { 'accept-encoding': 'identity' } }, { method: 'HEAD' }]) {
+      const { headers, coding, received } = await download(url, options);
+      expect([coding, received.length]).toEqual([undefined, 'method' in options ? 0 : page.length]);
+      expect(headers).toMatchObject({ etag: '"a"', vary: 'Accept-Encoding', 'content-length': String(page.length) });
+    }
+  });
+
+  test('sends a large script as a gzip stream', async () => {
+    const { headers, coding, body } = await download(await start(way, sending(script)));
+    expect([coding, headers['content-length'], body.equals(script)]).toEqual(['gzip', undefined, true]);
+  });
+
+  test('passes on what the app has compressed itself', async () => {
+    const own = gzipSync(page);
+    const url = await start(way, sending(own, { 'Content-Encoding': 'gzip', ETag: '"a"' }));
+    const { headers, received } = await download(url, { headers: { 'accept-encoding': 'br' } });
+    expect([headers.etag, headers.vary, received.equals(own)]).toEqual(['"a"', undefined, true]);
+  });
+
+  test.each([
+    ['compares weakly', page, (sent = '') => sent.endsWith('"a"')],
+    ['compares strings', page, (sent = '') => sent === '"a"'],
+    ['compares strings and has a large body', script, (sent = '') => sent === '"a"'],
+  ])('gives a reload its 304 from an app that %s', async (_, body, isFresh) => {
+    const url = await start(way, (request, response) => {
+      if (isFresh(request.headers['if-none-match'])) response.writeHead(304, { ETag: '"a"', Vary: 'Cookie' }).end();
+      else sending(body, { ETag: '"a"', Vary: 'Cookie' })(request, response);
+    });
+    const reload = async (tag = '') => {
+      const { status, headers, coding, received } = await download(url, { headers: { 'if-none-match': tag } });
+      expect(headers.vary).toBe('Cookie, Accept-Encoding');
+      return [status, headers.etag, coding !== undefined, received.length > 0];
+    };
+    expect(await reload((await download(url)).headers.etag)).toEqual([304, 'W/"a"', false, false]);
+    expect(await reload('"a"')).toEqual([304, '"a"', false, false]);
+    expect(await reload('W/"b"')).toEqual([200, 'W/"a"', true, true]);
+  });
+
+  test('passes a range on as it is, and sends all again if If-Range has the weak ETag', async () => {
+    const url = await start(way, (request, response) => {
+      const range = { ...html, ETag: '"a"', 'Content-Range': `bytes 0-4999/${page.length}` };
+      if (request.headers['if-range'] === '"a"') response.writeHead(206, range).end(page.subarray(0, 5_000));
+      else sending(page, { ETag: '"a"' })(request, response);
+    });
+    const resume = (tag: string) => download(url, { headers: { range: 'bytes=0-4999', 'if-range': tag } });
+    const [part, all] = [await resume('"a"'), await resume('W/"a"')];
+    expect([part.status, part.headers.etag, part.received.equals(page.subarray(0, 5_000))]).toEqual([206, '"a"', true]);
+    expect([all.status, all.coding, all.body.equals(page)]).toEqual([200, 'br', true]);
+  });
+
+  test.each([
+    ['without a length', {}],
+    ['with a length', { 'Content-Length': 70_007 }],
+  ])('sends each piece of a stream %s before the next is written', async (_, headers) => {
+    const [response, client] = await openStream(way, headers);
+    let written = '';
+    for (const piece of ['a', 'word ', 'x'.repeat(70_000)]) {
+      response.write(piece);
+      written += piece;
+      await until(() => client.textSoFar === written);
+    }
+    response.end('.');
+    expect([await client.ended, client.coding, String(client.body)]).toEqual(['whole', 'gzip', `${written}.`]);
+  });
+
+  test('leaves an event stream alone', async () => {
+    const [response, client] = await openStream(way, { 'Content-Type': 'text/event-stream' });
+    response.end(page);
+    expect([await client.ended, client.received.equals(page)]).toEqual(['whole', true]);
+  });
+
+  test('keeps trailers, but no digest of the plain bytes', async () => {
+    const url = await start(way, (_, response) => {
+      response.writeHead(200, { ...html, Trailer: 'Server-Timing, Content-Digest' });
+      response.addTrailers({ 'Server-Timing': 'db;dur=3', 'Content-Digest': 'sha-256=:a:' });
+      response.end(page);
+    });
+    const { coding, body, trailers } = await download(url);
+    expect([coding !== undefined, body.equals(page)]).toEqual([true, true]);
+    expect(Object.entries(trailers)).toEqual([['server-timing', 'db;dur=3']]);
+  });
+
+  test.each([
+    ['without a length', {}],
+    ['with a length', { 'Content-Length': script.length }],
+  ])('shows that a response %s was broken off', async (_, headers) => {
+    const [response, client] = await openStream(way, headers);
+    response.write(page);
+    await until(() => client.textSoFar === String(page));
+    response.destroy();
+    expect(await client.ended).toBe('cut');
+    expect(() => client.body).toThrow('unexpected end of file');
+  });
+
+  test('holds the app back for a slow reader, and loses nothing', async () => {
+    const [response, client] = await openStream(way);
+    client.stream?.pause();
+    const written = await writeUntilHeld(response);
+    response.end();
+    client.stream?.resume();
+    expect([await client.ended, client.coding, client.body.equals(written)]).toEqual(['whole', 'gzip', true]);
+  });
+
+  test('cuts a client that reads nothing for the send timeout, and closes the response of the app', async () => {
+    const [response, client] = await openStream(
+      way,
+      {},
+      { clientLimits: { ...clientLimitsDefault, writeStallMs: 300 } },
+    );
+    client.stream?.pause();
+    while (!response.destroyed) await writeUntilHeld(response).then(() => sleep(10));
+    client.stream?.resume();
+    expect(await client.ended).toBe('cut');
+  });
+
+  test('counts the sent bytes in the access log', async () => {
+    const url = await start(way, (request, response) =>
+      sending(request.url === '/' ? page : script)(request, response),
+    );
+    const file = join(cluster.folder, 'access.log');
+    cluster.tell({ ...cluster.welcome, accessLog: 'json', accessLogFile: file });
+    const logged = (): number[] =>
+      [...readFileSync(file, { encoding: 'utf8', flag: 'a+' }).matchAll(/"bytes":(\d+)/g)].map(([, bytes]) =>
+        Number(bytes),
+      );
+    await expect.poll(() => download(url).then(logged)).not.toEqual([]);
+    const [whole, stream] = [await download(url), await download(`${url}script`)];
+    await expect.poll(() => logged().slice(-2)).toEqual([whole.received.length, stream.received.length]);
+  });
+});
+
+describe('--compress', () => {
+  test('changes no byte while it is off, and applies to the next request after a reload', async () => {
+    const url = await start(fast, sending(page, { ETag: '"a"' }), { compress: false });
+    const { headers, received } = await download(url);
+    expect([headers.vary, headers.etag, received.equals(page)]).toEqual([undefined, '"a"', true]);
+    cluster.tell({ ...cluster.welcome, compress: true });
+    await expect.poll(async () => (await download(url)).coding).toBe('br');
+  });
+
+  test('keeps the length for a client of HTTP/1.0, which could not tell a cut from the end without it', async () => {
+    const { port } = new URL(await start(fast, sending(script)));
+    const { head, body } = await raw(Number(port), 'GET / HTTP/1.0\r\nHost: a\r\nAccept-Encoding: gzip, br\r\n\r\n');
+    expect(head).toMatch(/Content-Length: 700000\r\n.*Vary: Accept-Encoding/s);
+    expect(body === script.toString('latin1')).toBe(true);
+  });
+
+  test('gives no coding to a body that ends with its connection, because it may have been cut', async () => {
+    const url = await start({ ...fast, isPool: true }, ({ socket }) =>
+      socket.end(`HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n${'a'.repeat(5_000)}`),
+    );
+    const { coding, headers, received } = await download(url);
+    expect([coding, headers['content-length'], received.length]).toEqual([undefined, undefined, 5_000]);
+  });
+
+  test('retries a page whose worker dies in the middle of it', async () => {
+    let attempts = 0;
+    const url = await start(fast, (request, response) => {
+      if (attempts++ > 0) return sending(page)(request, response);
+      response.writeHead(200, { ...html, 'Content-Length': page.length }).write(page.subarray(0, 5_000), () => {
+        const dead = nodeIdAt(cluster.worker(nodeIdAt(1)).received.length > 0 ? 1 : 2);
+        cluster.worker(dead).die();
+        cluster.publishWithout([dead]);
+      });
+    });
+    const { coding, body } = await download(url);
+    expect([attempts, coding, body.equals(page)]).toEqual([2, 'br', true]);
+  });
+
+  test('serves pipelined requests in their order', async () => {
+    const { port } = new URL(
+      await start(fast, (request, response) => sending(request.url === '/' ? page : script)(request, response)),
+    );
+    const ask = (path: string, more = ''): string =>
+      `GET ${path} HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip, br\r\n${more}\r\n`;
+    const { text } = await raw(Number(port), ask('/script') + ask('/') + ask('/script', 'Connection: close\r\n'));
+    expect(text.match(/Content-Encoding: \w+|\r\n0\r\n\r\n/g)?.map((part) => part.trim().split(' ').at(-1))).toEqual([
+      'gzip',
+      '0',
+      'br',
+      'gzip',
+      '0',
+    ]);
+  });
+});
