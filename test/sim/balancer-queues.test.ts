@@ -79,6 +79,7 @@ async function forward(
     refusals: new ClientRefusals({ warn: () => {} }),
     suspects: new CrashSuspects(),
     eventStreams: new Set(),
+    polls: new Set(),
     quarantine: new CrashQuarantine(),
     retries: new RetryBudget(),
     sessions: new SessionRequests(),

@@ -12,7 +12,6 @@ import {
 } from '@limpet/core';
 import {
   every,
-  InputTimeout,
   listenFd,
   lowerHelperPriority,
   processPace,
@@ -49,6 +48,7 @@ import { ClientRefusals, createLog, type Logger, logException } from './log/log.
 import { Pools } from './pools/pools.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
 import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
+import { type BalancerWork, countRunning, finishRequests } from './stop.ts';
 import { AccessLog } from './telemetry/access-log.ts';
 import { Traffic, UserLoads } from './telemetry/traffic.ts';
 import { RequestWatch } from './upstream/request-watch.ts';
@@ -76,16 +76,6 @@ export interface BalancerOptions {
   readonly onEnd: (code: number) => void;
 }
 
-/** How long an idle client may take to use its connection once more while stopping, before it is closed. */
-const idleGraceMs = 500;
-/**
- * That time begins again whenever a connection ends, up to this limit. A proxy in front uses up its pool one request at a time, and would
- * fail a request that meets the close of an idle connection.
- */
-const idleGraceMsMax = 2_000;
-/** At a stop the workers close their WebSockets. The close frames and the clients' replies have this long to pass. */
-const webSocketCloseMs = 2_000;
-const stopCheckMs = 20;
 /** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
 /** A quiet cluster takes a turn after so many requests, in which the supervisor learns of their rate and their errors. */
@@ -144,6 +134,7 @@ export class Balancer {
       budget,
       responses: new OpenCounter(),
       eventStreams: new Set(),
+      polls: new Set(),
       bodies: new BodyBufferLimit(options.bounds?.bodyBufferLimit ?? bodyBufferBytesMax),
       pools: new Pools(
         options.log,
@@ -234,38 +225,18 @@ export class Balancer {
   }
 
   /** Stops accepting, lets running requests finish within `graceMs`, and ends. */
-  stop(graceMs = this.#stopMs): void {
+  stop(graceMs = this.#stopMs, cutsPolls = false): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    const listener = this.#listener;
-    let isEmpty = listener === null;
-    listener?.refuseNew(() => {
-      isEmpty = true;
-    });
-    const startedAt = performance.now();
-    let connections = 0;
-    // Counted in checks, because a request that arrives during a stall of this process is still unread after it.
-    let quietMs = 0;
-    let isGraceOver = false;
-    const timer = new InputTimeout(() => {
-      const passedMs = performance.now() - startedAt;
-      const open = listener?.connections ?? 0;
-      quietMs = open === connections ? quietMs + stopCheckMs : 0;
-      connections = open;
-      isGraceOver ||=
-        isEmpty ||
-        (open === 0 ? passedMs : quietMs) >= idleGraceMs ||
-        passedMs >= Math.min(idleGraceMsMax, graceMs / 2);
-      if (isGraceOver) listener?.closeIdle();
-      for (const stream of this.#context.eventStreams) stream.cut();
-      const inFlight = this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight;
-      const isIdle = inFlight <= 0 && listener?.hasResponded !== false && isGraceOver;
-      const awaitsCloses = this.#upstreams.tunnelsTotal > 0 && passedMs < webSocketCloseMs;
-      if ((!isIdle || awaitsCloses) && passedMs < graceMs) return timer.refresh();
-      if (!isIdle) this.#report({ kind: 'cut', requests: Math.max(1, inFlight, this.#context.responses.count) });
+    finishRequests(this.#work, graceMs, cutsPolls, (unfinished) => {
+      if (unfinished > 0) this.#report({ kind: 'cut', requests: unfinished });
       // The kernel delivers the responses that it has accepted. Only tunnels and slow readers are cut off.
       setTimeout(() => this.#end(0), 20);
-    }, stopCheckMs);
+    });
+  }
+
+  get #work(): BalancerWork {
+    return { listener: this.#listener, upstreams: this.#upstreams, context: this.#context };
   }
 
   /** Ends at once. */
@@ -321,7 +292,7 @@ export class Balancer {
         this.#probe(message);
         return;
       case 'stop':
-        this.stop(message.graceMs);
+        this.stop(message.graceMs, message.cutsPolls);
         return;
       // These messages are meant for commands and workers.
       case 'answer':
@@ -399,9 +370,10 @@ export class Balancer {
     this.#end(1);
   }
 
-  #probe({ cookie, sequence }: Extract<FromSupervisor, { kind: 'probe' }>): void {
+  #probe({ cookie, sequence, countsRunning }: Extract<FromSupervisor, { kind: 'probe' }>): void {
     const pins = cookie === undefined ? [] : this.#context.pools.findPins(cookie, this.#cluster.table);
-    this.#report({ kind: 'probed', sequence, ...(pins.length > 0 && { pins }) });
+    const running = countsRunning && !this.#isStopping && { running: countRunning(this.#work) };
+    this.#report({ kind: 'probed', sequence, ...(pins.length > 0 && { pins }), ...running });
   }
 
   #reportReady(): void {

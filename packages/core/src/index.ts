@@ -7,6 +7,7 @@ export {
   idsInTarget,
   isIdName,
   isLikelyId,
+  isPollTarget,
   isSessionName,
   isState,
   likelyIdsFromRequest,

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isPollTarget } from '@limpet/core';
 import type { RunningRequest } from './admission/admission.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 
@@ -56,4 +57,4 @@ export const isGet = ({ response }: RunningRequest): boolean => response?.req.me
 
 /** Stands for a socket, and its client reconnects. socket.io polls in this way where it has no WebSocket. */
 export const isSocketLike = (run: RunningRequest): boolean =>
-  isEventStream(run) || (isGet(run) && /[?&]EIO=\d.*&sid=/.test(run.response?.req.url ?? ''));
+  isEventStream(run) || (isGet(run) && isPollTarget(run.response?.req.url ?? ''));

@@ -47,6 +47,13 @@ async function readToEnd(everyMs: number): Promise<number> {
   return client.of('data', 1).reduce((sum, { payload }) => sum + payload.length, 0);
 }
 
+async function untilRunning(count: number): Promise<void> {
+  await waitUntil(() => {
+    rig.cluster.tell({ kind: 'probe', sequence: 1, countsRunning: true });
+    return rig.cluster.told.splice(0).some((told) => told.kind === 'probed' && told.running === count);
+  });
+}
+
 describe.skipIf(process.platform !== 'linux')('a slow download over HTTP/2', () => {
   test('arrives whole although its connection counts as idle', async () => {
     await beginDownload({ keepAliveMs: 1 });
@@ -69,6 +76,16 @@ describe.skipIf(process.platform !== 'linux')('a slow download over HTTP/2', () 
     rig.cluster.balancer?.stop(day);
     expect(await readToEnd(40)).toBe(bytes);
     await waitUntil(() => rig.cluster.ended.length === 1, { what: 'the end of the balancer' });
+  });
+
+  test('counts as a running request for a stop that serves on, until it has arrived', async () => {
+    await beginDownload();
+    await untilRunning(1);
+    // By now the kernel has accepted all of it, and the stream has closed.
+    await sleep(checkMs);
+    await untilRunning(1);
+    expect(await readToEnd(1)).toBe(bytes);
+    await untilRunning(0);
   });
 
   test('does not hold up a stop if its client takes nothing more', async () => {

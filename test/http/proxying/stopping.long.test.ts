@@ -1,4 +1,10 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
+import { stopPauseMs } from '../../../packages/balancer/src/limits/limits.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { request } from '../rig/duties.ts';
 import { FrameClient, frame, get, headers, uint32 } from '../rig/http2-frames.ts';
@@ -92,8 +98,8 @@ describe('a stopping balancer with HTTP/1', () => {
     const large = 'x'.repeat(16 * 1024 * 1024);
     let isSent = false;
     rig.upstream.script = (got, connection) => {
-      const text = responseTo(got, large, [], '403 Forbidden');
-      connection.socket.write(text, 'latin1', () => {
+      const refusal = responseTo(got, large, [], '403 Forbidden');
+      connection.socket.write(refusal, 'latin1', () => {
         isSent = true;
       });
     };
@@ -115,6 +121,27 @@ describe('a stopping balancer with HTTP/1', () => {
   });
 });
 
+describe('a stopping balancer with TLS', () => {
+  test.each(['its handshake', 'its first request'])('stays for a new client that is slow with %s', async (step) => {
+    rig = await startHttp2Rig();
+    const socket = connect(rig.port, '127.0.0.1');
+    const shakeHands = async (): Promise<TLSSocket> => {
+      const secure = connectTls({ socket, rejectUnauthorized: false });
+      await once(secure, 'secureConnect');
+      return secure;
+    };
+    await once(socket, 'connect');
+    const early = step === 'its handshake' ? null : await shakeHands();
+    rig.cluster.balancer?.stop(graceMs);
+    // Twice what an idle client gets. The balancer runs in this process, so a stall delays its timers too.
+    await sleep(1_000);
+    const secure = early ?? (await shakeHands());
+    secure.write(request('/'));
+    expect(await text(secure)).toMatch(/^HTTP\/1.1 200 /);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+});
+
 describe('a stopping balancer with tunnels', () => {
   test('does not wait for an open tunnel', async () => {
     rig = await Rig.start();
@@ -127,6 +154,31 @@ describe('a stopping balancer with tunnels', () => {
 });
 
 describe('a stopping balancer with HTTP/2', () => {
+  test.each([300_000, 20_000_000])(
+    'does not wait for a client that has left %i bytes of an event stream',
+    async (bytes) => {
+      rig = await startHttp2Rig();
+      const client = await FrameClient.open(rig.port);
+      const window = uint32(2 * bytes);
+      client.send(frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), window])), frame('windowUpdate', 0, window));
+      client.send(headers(1, get('/')));
+      await client.end(1);
+      client.socket.pause();
+      rig.upstream.script = (got, connection) => {
+        const head = responseTo(got, '', ['Content-Type: text/event-stream']).replace('Content-Length: 0\r\n', '');
+        connection.send(head + 'x'.repeat(bytes));
+      };
+      client.send(headers(3, get('/events')));
+      await until(() => rig.upstream.requests.length === 2);
+      await sleep(500);
+      // Shorter than the pause that a download gets, so a wait would end in a cut.
+      rig.cluster.balancer?.stop(stopPauseMs - 1_000);
+      await waitUntil(() => rig.cluster.ended.length === 1, { what: 'the end of the balancer' });
+      expect(rig.cluster.told.filter(({ kind }) => kind === 'cut')).toEqual([]);
+      client.socket.destroy();
+    },
+  );
+
   test('stays until the client has read a response that the worker has finished', async () => {
     rig = await startHttp2Rig();
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));

@@ -49,6 +49,7 @@ export class SimBalancer {
       refusals: new ClientRefusals({ warn: () => {} }),
       suspects: new CrashSuspects(),
       eventStreams: new Set(),
+      polls: new Set(),
       quarantine: new CrashQuarantine(),
       sessions: new SessionRequests(),
       retries: new RetryBudget(),

@@ -43,6 +43,7 @@ async function start(): Promise<{ readonly front: Http2Listener; readonly port: 
       moveUser: () => false,
       isCrowded: () => false,
       eventStreams: new Set(),
+      polls: new Set(),
       refusals: new ClientRefusals({ warn: () => {} }),
       suspects: new CrashSuspects(),
       quarantine: new CrashQuarantine(),

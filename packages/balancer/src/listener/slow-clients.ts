@@ -87,6 +87,11 @@ export class SlowClients {
     return [...this.#watched].filter(({ acceptedAtMs }) => acceptedAtMs !== null).length;
   }
 
+  /** Whether a client has sent nothing yet. */
+  get hasSilent(): boolean {
+    return [...this.#watched].some(({ socket, hasSpoken }) => !hasSpoken && bytesOf(socket) === 0);
+  }
+
   checkTimeouts(limits: SlowLimits, nowMs: number): void {
     const passedMs = Number.isNaN(this.#checkedAtMs) ? 0 : nowMs - this.#checkedAtMs;
     this.#checkedAtMs = nowMs;

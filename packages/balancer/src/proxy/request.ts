@@ -8,7 +8,15 @@ import type {
   RequestId,
   SessionId,
 } from '@limpet/core';
-import { assert, internalHeaders, isReplayable, isSafe, Memo, parseIdempotencyDigests } from '@limpet/core';
+import {
+  assert,
+  internalHeaders,
+  isPollTarget,
+  isReplayable,
+  isSafe,
+  Memo,
+  parseIdempotencyDigests,
+} from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import { CompressingDownstream } from '../compression/compressing-downstream.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
@@ -77,6 +85,8 @@ export interface RequestServices {
   readonly refusals: ClientRefusals;
   /** Responses to a GET that may never end, and whose clients reconnect. A balancer that stops closes them. */
   readonly eventStreams: Set<Downstream>;
+  /** With --server-names, the responses to the long polls of socket.io. A stop of the cluster treats them as event streams. */
+  readonly polls: Set<Downstream>;
 }
 
 /** A client that asks for a WebSocket: each attempt is a handshake. */
@@ -93,6 +103,10 @@ type RequestStage = 'admit' | 'choose' | 'send' | AttemptResult;
 
 const done: FinalResult = { kind: 'done' };
 const cut: FinalResult = { kind: 'cut' };
+
+/** The fast lane's path stays bytes for all other requests. */
+const isPoll = (head: RequestHead): boolean =>
+  head.method === 'GET' && (head.pathBytes ?? head.path).includes('EIO=') && isPollTarget(head.path);
 
 /**
  * One request from its parsed head to its response, in either lane and to any kind of upstream. `#run` shows its whole way. Callbacks
@@ -141,6 +155,7 @@ export class ProxyRequest {
   #router: Router | null = null;
   #releaseRetry: (() => void) | null = null;
   #isEventStream = false;
+  #isPoll = false;
 
   constructor(
     services: RequestServices,
@@ -220,6 +235,8 @@ export class ProxyRequest {
   /** `onEnd` may be called before this returns. */
   forward(router: Router): void {
     this.#router = router;
+    this.#isPoll = this.settings.serverNames !== undefined && this.upgrade === null && isPoll(this.head);
+    if (this.#isPoll) this.#services.polls.add(this.down);
     this.#resume('admit');
   }
 
@@ -341,6 +358,7 @@ export class ProxyRequest {
   end(end: FinalResult): void {
     const { down, head } = this;
     if (this.#isEventStream) this.#services.eventStreams.delete(down);
+    if (this.#isPoll) this.#services.polls.delete(down);
     if (end.kind === 'buffered') sendWhole(down, end.head, end.body);
     else if (end.kind === 'page') {
       const page = renderPage(end.code, { ...end, accept: head.accept, sitePages: this.settings.sitePages });

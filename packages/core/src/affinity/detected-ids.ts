@@ -20,6 +20,9 @@ const idName = /(?:sess(?:ion)?(?:[-_.]?(?:id|key|token))?|sid)$/i;
 export const mcpHeader = 'mcp-session-id';
 const tokenHeader = /^(?:authorization|x-token|(?:x-)?(?:access|auth)-?token)$/;
 
+/** Whether a GET of this target is a long poll of socket.io, which stands for a socket. */
+export const isPollTarget = (target: string): boolean => /[?&]EIO=\d.*&sid=/.test(target);
+
 export const isIdName = (name: string): boolean => idName.test(name) && !otherNames.test(name);
 
 /** Whether apps send session ids in a header of this name, and clients send them back. The last letter rules out most names quickly. */

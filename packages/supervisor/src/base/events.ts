@@ -224,6 +224,8 @@ export type ClusterEvent =
     }
   | { readonly kind: 'warning'; readonly message: string }
   | { readonly kind: 'stopping' }
+  /** With `--server-names`: the stop waits for so many requests, and the cluster serves on meanwhile. */
+  | { readonly kind: 'stop-waits'; readonly requests: number; readonly message: string }
   | { readonly kind: 'stopped'; readonly ms: number };
 
 /** Why a process is down, or what follows from that. */

@@ -99,6 +99,8 @@ const queries = {
     const saved = await cluster.stop.saved.promise;
     return { saved, cut: cluster.stop.cutRequests, warning: describeCut(cluster) };
   },
+  /** Asked beside `stop`, whose answer comes only at the end. */
+  'stop-notice': (cluster) => cluster.stop.notice.promise,
 
   canary: (cluster, body: VersionBody & { readonly share: number }) =>
     withNewEnvironment(cluster, false, () =>

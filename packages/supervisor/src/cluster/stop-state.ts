@@ -6,6 +6,10 @@ export class StopState {
   /** Interrupts or prevents the save of the sessions. */
   readonly forced = new AbortController();
   readonly saved = defer<SaveOutcome | null>();
+  /** What the stop waits for while the cluster serves on; null if it has not waited long. */
+  readonly notice = defer<string | null>();
+  /** The ports have closed at a moment without requests, so the stop ends before --stop-timeout does. */
+  isEarly = false;
   #running: Promise<void> | null = null;
   #cutRequests = 0;
   #sessions = 0;

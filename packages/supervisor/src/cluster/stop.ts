@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { failureTime, Repository } from '@limpet/core';
 import type { SaveOutcome } from '../base/events.ts';
 import { pollUntil } from '../base/waiting.ts';
@@ -15,6 +16,14 @@ const logFlushMs = failureTime(1_000);
 /** A worker that writes to a repository gives up by itself; this is for one that has stopped reporting. */
 const repositoryFlushMs = 30_000;
 
+/** The ports of a site with --server-names are closed for this long at most before its balancers end. Node's fetch waits for 10 s. */
+const closedMsMax = 8_000;
+const countEveryMs = 20;
+/** A balancer that has not counted its requests within this time is assumed to hang. */
+const countMs = failureTime(2_000);
+/** A stop says what it waits for after this time. */
+const noticeMs = 500;
+
 /** Sessions with changes that the repository did not take, and why. */
 type Unflushed = Pick<SaveOutcome, 'unsaved' | 'why'>;
 
@@ -24,11 +33,13 @@ const allFlushed: Unflushed = { unsaved: 0, why: null };
 export function stopCluster(cluster: ClusterContext): Promise<void> {
   const { environment } = cluster;
   return cluster.stop.once(() =>
-    end(cluster, async () => {
+    end(cluster, async (graceMs) => {
       cluster.stop.forgetCut();
       // Balancers stop first, because their running requests need the workers.
       await stopProcesses(environment, cluster.port.processes, holderGraceMs);
-      const balancersEnded = stopProcesses(environment, cluster.balancers.processes, cluster.options.stopMs);
+      const balancersEnded = stopProcesses(environment, cluster.balancers.processes, graceMs, {
+        cutsPolls: hasServerNames(cluster),
+      });
       for (const worker of cluster.control.of('app')) worker.send({ kind: 'close-websockets' });
       await balancersEnded;
       const cut = describeCut(cluster);
@@ -53,21 +64,68 @@ export async function abortCluster(cluster: ClusterContext): Promise<void> {
     countSessions(cluster);
     cluster.stop.forced.abort(new Error('the stop was forced'));
   }
-  if (cluster.stop.hasBegun) await killAll();
+  if (cluster.stop.hasBegun) {
+    // A stop that serves on would start the processes again.
+    stopOperating(cluster);
+    await killAll();
+  }
   return cluster.stop.once(() => end(cluster, killAll));
 }
 
-async function end(cluster: ClusterContext, endProcesses: () => Promise<Unflushed>): Promise<void> {
+const hasServerNames = ({ options }: ClusterContext): boolean => options.serverNames.length > 0;
+
+/**
+ * Serves everybody until a moment in which no request runs, or until `closedMsMax` of --stop-timeout are left. Resolves with the time that
+ * the balancers then have. Without a proxy in front, nobody answers a TLS handshake once the ports have closed, and clients soon give up.
+ */
+export async function serveOn({ options: { stopMs }, control, stop, emit }: ClusterContext): Promise<number> {
+  const beganMs = performance.now();
+  const passedMs = (): number => performance.now() - beganMs;
+  const forMs = stopMs - closedMsMax;
+  for (const worker of control.of('app')) worker.send({ kind: 'close-websockets', isLater: true });
+  let isAnnounced = false;
+  while (passedMs() < forMs && !stop.forced.signal.aborted) {
+    const waitMs = Math.min(countMs, stopMs - passedMs());
+    const probes = control
+      .of('balancer')
+      .map((peer) => control.ask(peer, { kind: 'probe', countsRunning: true }, waitMs));
+    const counts = (await Promise.all(probes)).map((reply) => reply?.running);
+    const requests = counts.reduce((sum: number, count = 0) => sum + count, 0);
+    // A balancer that has not counted may have requests, and those are due all of --stop-timeout.
+    if (requests === 0 && counts.includes(undefined)) return Math.max(0, stopMs - passedMs());
+    if (requests === 0) {
+      stop.isEarly = true;
+      break;
+    }
+    if (!isAnnounced && passedMs() >= noticeMs) {
+      isAnnounced = true;
+      const message = `the stop waits for ${formatRequests(requests)}. The site serves everybody until no request runs, or for ${forMs / 1_000} s at most`;
+      emit({ kind: 'stop-waits', requests, message });
+      stop.notice.resolve(message);
+    }
+    await sleep(countEveryMs);
+  }
+  return Math.max(0, Math.min(closedMsMax, stopMs - passedMs()));
+}
+
+/** `endProcesses` gets the time that running requests have from then on. */
+async function end(cluster: ClusterContext, endProcesses: (graceMs: number) => Promise<Unflushed>): Promise<void> {
   const { environment, sessionLog, guard, emit } = cluster;
   const begin = performance.now();
   const hasFailed = cluster.phase === 'failed';
-  cluster.phase = 'stopping';
+  const { stopMs } = cluster.options;
+  const isForced = cluster.stop.forced.signal.aborted;
+  const servesOn = cluster.phase === 'ready' && hasServerNames(cluster) && stopMs > closedMsMax && !isForced;
+  // A cluster that serves on still replaces the processes that die or hang.
+  if (!servesOn) stopOperating(cluster);
   if (!hasFailed) emit({ kind: 'stopping' });
-  stopTimers(cluster);
+  const graceMs = servesOn ? await serveOn(cluster) : stopMs;
+  stopOperating(cluster);
+  cluster.stop.notice.resolve(null);
   // The balancers still hold the socket. They accept its backlog, and then close it.
   await cluster.port.close();
   const [unflushed] = await Promise.all([
-    endProcesses(),
+    endProcesses(graceMs),
     cluster.test && endTest(cluster, cluster.test, 'the cluster has stopped'),
   ]);
   cluster.deaths.close();
@@ -103,6 +161,12 @@ export async function abandonCluster(cluster: ClusterContext): Promise<void> {
   cluster.stopCrashLog();
 }
 
+function stopOperating(cluster: ClusterContext): void {
+  if (cluster.phase === 'stopping') return;
+  cluster.phase = 'stopping';
+  stopTimers(cluster);
+}
+
 function stopTimers(cluster: ClusterContext): void {
   cluster.stopTasks();
   cluster.operations.close();
@@ -132,9 +196,13 @@ function countSessions(cluster: ClusterContext): void {
   cluster.stop.noteSessions(reported);
 }
 
+const formatRequests = (count: number): string => `${count} running ${count === 1 ? 'request' : 'requests'}`;
+
 /** What a stop says of the requests that did not finish in time; null if all did. */
-export function describeCut({ stop: { cutRequests }, options }: ClusterContext): string | null {
+export function describeCut({ stop: { cutRequests, isEarly }, options }: ClusterContext): string | null {
   if (cutRequests === 0) return null;
-  const requests = cutRequests === 1 ? '1 running request was' : `${cutRequests} running requests were`;
-  return `${requests} cut after ${options.stopMs / 1_000} s; --stop-timeout of limpet start gives requests more time`;
+  const cut = `${formatRequests(cutRequests)} ${cutRequests === 1 ? 'was' : 'were'} cut`;
+  return isEarly
+    ? `${cut} after ${closedMsMax / 1_000} s, having begun just as the ports closed`
+    : `${cut} after ${options.stopMs / 1_000} s; --stop-timeout of limpet start gives requests more time`;
 }

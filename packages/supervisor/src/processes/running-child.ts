@@ -135,12 +135,13 @@ export async function stopProcesses(
   { control, options }: ProcessEnvironment,
   processes: readonly RunningChild[],
   graceMs: number,
-  { spreadMs = 0, flushes = false } = {},
+  { spreadMs = 0, flushes = false, cutsPolls = false } = {},
 ): Promise<void> {
   const ownEndMs = processes.some(({ entry }) => entry.role === 'worker') ? options.ownEndMs : 0;
   for (const running of processes) {
     // Without a link, the process has not connected yet, or its event loop is blocked.
-    if (!control.send(running.entry, { kind: 'stop', graceMs, spreadMs, ownEndMs, flushes })) running.kill('SIGTERM');
+    if (!control.send(running.entry, { kind: 'stop', graceMs, spreadMs, ownEndMs, flushes, cutsPolls }))
+      running.kill('SIGTERM');
   }
   if (await allEnded(processes, graceMs + ownEndMs + marginMs + (flushes ? flushMs : 0))) return;
   for (const running of processes) running.kill('SIGTERM');

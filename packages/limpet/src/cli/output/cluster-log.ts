@@ -129,6 +129,8 @@ export function formatEvent(
       return [screen.paint('yellow', `warning: ${event.message}`)];
     case 'stopping':
       return ['stopping: finishing running requests (press Ctrl-C again to stop at once)'];
+    case 'stop-waits':
+      return [event.message];
     case 'stopped':
       return [`stopped after ${ms(event.ms)}`];
     // `died` is followed by `death` with the figures, `all-failed` by the error; the notes of `node-ready` are in the node's
