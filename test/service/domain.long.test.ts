@@ -151,6 +151,15 @@ describe('with --domain', () => {
     expect([await countOrders(host), await host.run(servedSerial)]).toEqual(before);
   });
 
+  test('a name that has lost its address is named with its remedy, and the site goes on', async () => {
+    await host.run('cp /etc/hosts /run/hosts\nsed "s/ www.site.test//" /run/hosts >/etc/hosts');
+    const output = await install().finally(() => host.run('cp /run/hosts /etc/hosts'));
+    expect(output).toMatch(
+      /warning: the certificate cannot be renewed for any name, because www.site.test has no address.*--drop-domain www.site.test/,
+    );
+    await expectSession();
+  });
+
   test('a name that leads to another server costs no order', async () => {
     const orders = await countOrders(host);
     // The service has port 80 of every address, so the other server gets a network of its own.

@@ -16,6 +16,10 @@ test.for([6, 90, 396])('warns of a certificate for %i days once less than a sixt
   );
 });
 
+test.for([1, 0])('names the commands that find and mend a failing renewal', (leftMs) => {
+  expect(warningAt(90, leftMs)).toMatch(/certbot renew --dry-run.*--drop-domain/);
+});
+
 test('says that a certificate has expired', () => {
   expect(warningAt(90, 1)).toContain('expires on');
   expect(warningAt(90, 0)).toContain('expired on 2030-03-04 at 05:06 UTC, so browsers refuse the site');

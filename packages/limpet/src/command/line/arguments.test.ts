@@ -57,6 +57,13 @@ test('reports every mistake', () => {
   ]);
 });
 
+test.each(['--domain', '--drop-domain'])('names the command that takes %s, and skips the name after it', (flag) => {
+  expect(parse('app.mjs', flag, 'shop.example')).toMatchObject({
+    words: ['app.mjs'],
+    problems: [expect.stringContaining(`unknown option ${flag}: only \`limpet service install\` takes it`)],
+  });
+});
+
 test('takes the word after a toggle as its value if it means yes or no', () => {
   const toggles = new Map([['--watch', 'toggle'] as const, ['--http2', 'toggle'] as const]);
   const { words, flags } = parseArguments(['--watch', 'No', '--http2', 'app.js'], toggles);

@@ -31,6 +31,8 @@ const flags: Readonly<Record<string, readonly string[]>> = {
 
 const backgroundFlags = ['-d', '--daemon', '--detach', '--background'];
 
+const domainFlags = ['--domain', '--drop-domain'];
+
 /** Flags of other tools that Limpet has no use for, and why. */
 const needless: Readonly<Record<string, string>> = {
   '--name': 'a cluster has no name, and commands find it by the folder in which it was started',
@@ -41,8 +43,10 @@ const needless: Readonly<Record<string, string>> = {
 };
 
 /** Whether the word after this unknown flag is its value. Undefined if the flag is none of those. */
-export const takesValue = (written: string): boolean | undefined =>
-  Object.hasOwn(needless, written) ? written === '--name' : undefined;
+export function takesValue(written: string): boolean | undefined {
+  if (domainFlags.includes(written)) return true;
+  return Object.hasOwn(needless, written) ? written === '--name' : undefined;
+}
 
 const findOwn = (table: typeof flags, written: string): readonly string[] =>
   Object.keys(table).filter((own) => table[own]?.includes(written));
@@ -55,6 +59,8 @@ export const findOwnFlag = (written: string, known: ReadonlyMap<string, unknown>
 export function adviseFlag(written: string, known: ReadonlyMap<string, unknown>): string {
   if (backgroundFlags.includes(written) && known.has('--nodes'))
     return ': Limpet stays in the foreground. To run it in the background, use `limpet service install`, or `nohup limpet start … &`';
+  if (domainFlags.includes(written))
+    return ': only `limpet service install` takes it. With a certificate of your own, give --tls-cert and --tls-key to `limpet start`';
   if (Object.hasOwn(needless, written)) return `: leave it out, because ${needless[written]}`;
   const own = findOwnFlag(written, known);
   return own === undefined ? didYouMean(written, known.keys()) : `: did you mean ${own}?`;
