@@ -140,6 +140,15 @@ describe('a stopping balancer with TLS', () => {
     expect(await text(secure)).toMatch(/^HTTP\/1.1 200 /);
     await until(() => rig.cluster.ended.length === 1);
   });
+
+  test('stays for the first request of a new client of HTTP/2', async () => {
+    rig = await startHttp2Rig();
+    const client = await FrameClient.open(rig.port);
+    rig.cluster.balancer?.stop(graceMs);
+    await sleep(1_000);
+    client.send(headers(1, get('/')));
+    expect([await client.end(1), await client.closed()]).toEqual(['answered', 'none']);
+  });
 });
 
 describe('a stopping balancer with tunnels', () => {

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { connect as connectHttp2, constants } from 'node:http2';
+import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { createServer, connect as secure } from 'node:tls';
 import { fileURLToPath } from 'node:url';
@@ -78,7 +78,7 @@ async function start(): Promise<{ readonly front: Http2Listener; readonly port: 
   return { front, served, port: (server.address() as AddressInfo).port };
 }
 
-test('sends GOAWAY and runs nothing on a connection whose handshake ends after the drain has begun', async () => {
+test('serves the first request of a connection whose handshake ends after the drain has begun, and then sends GOAWAY', async () => {
   const { front, port, served } = await start();
   const plain = connect(port, '127.0.0.1');
   closing.push(() => plain.destroy());
@@ -88,14 +88,9 @@ test('sends GOAWAY and runs nothing on a connection whose handshake ends after t
   const session = connectHttp2('https://127.0.0.1', { createConnection: () => socket });
   session.on('error', () => {});
   const told = new Promise((resolve) => session.once('goaway', (code, lastStream) => resolve([code, lastStream])));
-  // Sent before the client sees the GOAWAY. It is not served, so the client may retry it.
   const stream = session.request({ ':authority': 'a', ':path': '/' });
-  const code = new Promise((resolve) => {
-    stream.on('error', () => {});
-    stream.once('close', () => resolve(stream.rstCode));
-  });
-  expect(await told).toEqual([0, 0]);
-  expect([await code, served]).toEqual([constants.NGHTTP2_REFUSED_STREAM, []]);
+  const status = await new Promise((resolve) => stream.once('response', (fields) => resolve(fields[':status'])));
+  expect([status, served, await told]).toEqual([503, ['a request'], [0, 1]]);
 });
 
 test('serves a connection until the drain begins, and then sends GOAWAY', async () => {
