@@ -179,9 +179,9 @@ describe.skipIf(!hasProgram('redis-server'))('a node with several Redis servers'
       expect(await write(n % 2 === 0 ? a : late, id, { [n]: n })).toBe('safe');
       await sleep(silentMs / 16);
     }
-    expect([a.troubles.lastError, late.troubles.lastError]).toEqual([undefined, undefined]);
+    expect([a.errorCounters.lastError, late.errorCounters.lastError]).toEqual([undefined, undefined]);
     for (const sentinel of [first, ...others]) sentinel?.signal('SIGKILL');
-    await until(() => /no Sentinel/.test(a.troubles.lastError?.text ?? ''), 'the error');
+    await until(() => /no Sentinel/.test(a.errorCounters.lastError?.text ?? ''), 'the error');
     await ask(group.servers[0] as TestServer, 'CLIENT', 'KILL', 'TYPE', 'normal');
     expect(await write(a, id, { n: 1 })).toBe('safe');
   });

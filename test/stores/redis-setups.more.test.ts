@@ -193,7 +193,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
       kind === 'url' ? url : writeClientModule(redis, 'ioredis', `new library('${url}')`),
     );
     await expect(begin(node, { n: 1 })).rejects.toThrow('rejected');
-    expect(node.troubles.lastError?.text).toMatch(new RegExp(`^NOPERM .*'${command}'`));
+    expect(node.errorCounters.lastError?.text).toMatch(new RegExp(`^NOPERM .*'${command}'`));
     expect(await ask(redis, 'INFO', 'keyspace')).toBe('# Keyspace');
   });
 

@@ -61,7 +61,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
 
   test('serve-from-memory serves through OOM, and writes when there is room', async () => {
     const redis = await forTest(startRedis(['--maxmemory', '1']));
-    const { node } = await openLogged(urlOf(redis), { trouble: 'serve-from-memory', timeoutMs: 3_600_000 });
+    const { node } = await openLogged(urlOf(redis), { failureMode: 'serve-from-memory', timeoutMs: 3_600_000 });
     const id = await begin(node, { n: 1 });
     expect(await write(node, id, { n: 2 })).toBe('safe');
     await ask(redis, 'CONFIG', 'SET', 'maxmemory', '0');

@@ -45,7 +45,7 @@ async function withRepository<Result>(
     deadlineMs,
     absoluteMs: 0,
     cache: { sessions: 1, bytes: sessionLimitsDefault.bytesMax },
-    trouble: 'fail',
+    failureMode: 'fail',
     report: () => {},
   });
   try {

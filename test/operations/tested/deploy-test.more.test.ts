@@ -68,6 +68,11 @@ describe('limpet deploy --test', () => {
     expect(stderr).toContain('If you have overwritten its code, restore that');
   });
 
+  test("advises single quotes if the owner's shell has replaced $BASE_URL by nothing", async () => {
+    const { code, stderr } = await limpet(cluster, 'deploy', writeShop('b'), '--test', 'test -n ""');
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/BASE_URL got no request\. .* in single quotes/)]);
+  });
+
   test('deploys after a command that has sent no request, and warns of that', async () => {
     const { code, stdout, stderr } = await limpet(cluster, 'deploy', writeShop('b'), '--over', '0s', '--test', 'true');
     expect(code).toBe(0);

@@ -122,7 +122,13 @@ export const errorTable = {
     status: 500,
     text: 'session attribute "{path}" holds {what}, which cannot be copied to another node: store plain data instead',
   },
-  LIMPET_DEADLINE: { fault: 'cluster', retryable: true, status: 504, text: 'no answer within {ms} ms: {what}' },
+  LIMPET_DEADLINE: {
+    fault: 'cluster',
+    retryable: true,
+    status: 504,
+    text: 'no answer within {ms} ms: {what}',
+    textWithoutMs: 'no answer in time: {what}',
+  },
   LIMPET_TWO_COPIES: {
     fault: 'operator',
     retryable: false,
@@ -464,7 +470,8 @@ export class LimpetError extends Error {
   status: number;
 
   constructor(code: ErrorCode, detail: Readonly<Record<string, string | number>> = {}, cause?: unknown) {
-    const text: string = errorTable[code].text;
+    const entry: ErrorEntry = errorTable[code];
+    const text = detail.ms === undefined ? (entry.textWithoutMs ?? entry.text) : entry.text;
     super(
       text.replace(/\{(\w+)\}/g, (_, name: string) => String(detail[name] ?? `{${name}}`)),
       cause === undefined ? undefined : { cause },

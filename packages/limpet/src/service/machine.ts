@@ -2,7 +2,7 @@ import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../command/line/shell-line.ts';
-import { redirectFileCalls, UserProcess } from './user-process.ts';
+import { FileCallRedirect } from './user-process.ts';
 
 export interface Account {
   readonly uid: number;
@@ -38,8 +38,8 @@ export function assertSystemd(remedy = 'use sudo'): void {
 /** The user as whom `asUser` works now. */
 let actor: Account | null = null;
 
-/** By user, on a Node that cannot change its own. Null until that is needed. */
-let userProcesses: Map<number, UserProcess> | null = null;
+/** Stands in for a change of user, on a Node that cannot make one. Null until that is needed. */
+let redirect: FileCallRedirect | null = null;
 
 /** False for a Node 20 that is linked to the system's libuv. */
 export function canChangeUser(): boolean {
@@ -51,31 +51,25 @@ export function canChangeUser(): boolean {
   }
 }
 
-function processOfActor(): UserProcess | null {
-  if (actor === null || userProcesses === null) return null;
-  const found = userProcesses.get(actor.uid) ?? new UserProcess(actor, { PATH: systemPath });
-  userProcesses.set(actor.uid, found);
-  return found;
-}
-
 /** Call it before userdel and usermod, which refuse a user who has a process. */
 export function endUserProcesses(): void {
-  for (const one of userProcesses?.values() ?? []) one.end();
-  userProcesses?.clear();
+  redirect?.endProcesses();
 }
 
+/** Null stands for root. */
 function switchTo(account: Account | null): void {
-  if (userProcesses === null && !canChangeUser()) {
-    userProcesses = new Map();
-    redirectFileCalls(processOfActor);
-  }
-  if (userProcesses === null) {
-    process.seteuid?.(0);
-    process.setgroups?.(account?.groups ?? [0]);
-    process.setegid?.(account?.gid ?? 0);
-    process.seteuid?.(account?.uid ?? 0);
-  }
+  if (redirect === null && !canChangeUser()) redirect = new FileCallRedirect({ PATH: systemPath });
+  if (redirect === null) setEffectiveUser(account);
+  else redirect.sendTo(account);
   actor = account;
+}
+
+function setEffectiveUser(account: Account | null): void {
+  // Only root may set the groups.
+  process.seteuid?.(0);
+  process.setgroups?.(account?.groups ?? [0]);
+  process.setegid?.(account?.gid ?? 0);
+  process.seteuid?.(account?.uid ?? 0);
 }
 
 /** The user whose rights the calls of node:fs have now. */

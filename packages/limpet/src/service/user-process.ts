@@ -11,7 +11,7 @@ import { deserialize, serialize } from 'node:v8';
  */
 
 const callNames = Object.keys(fs).filter((name) => name.endsWith('Sync'));
-/** These functions as they are before `redirectFileCalls`. */
+/** These functions as they are without a `FileCallRedirect`. */
 const own = Object.fromEntries(callNames.map((name) => [name, Reflect.get(fs, name)])) as typeof fs;
 
 /** Each message is its length in four bytes, and then a serialized value. The program is text, as the user may be unable to read Limpet. */
@@ -62,12 +62,18 @@ function openPipe(env: NodeJS.ProcessEnv): { readonly reader: number; readonly w
   return pipe;
 }
 
+interface UserIds {
+  readonly uid: number;
+  readonly gid: number;
+  readonly groups: readonly number[];
+}
+
 /** A process that works with files as a user. It ends with this process at the latest. */
-export class UserProcess {
+class UserProcess {
   readonly #requests: number;
   readonly #replies: number;
 
-  constructor({ uid, gid, groups }: { uid: number; gid: number; groups: readonly number[] }, env: NodeJS.ProcessEnv) {
+  constructor({ uid, gid, groups }: UserIds, env: NodeJS.ProcessEnv) {
     const [requests, replies] = [openPipe(env), openPipe(env)];
     // Its real user stays root, so the user can neither signal nor trace it, and so cannot forge its replies.
     const ids = [`--euid=${uid}`, `--egid=${gid}`, `--groups=${groups.join()}`];
@@ -114,14 +120,36 @@ export class UserProcess {
   }
 }
 
-/** Sends every synchronous call of node:fs, from any module, to the process that `choose` returns. With null, this process makes it. */
-export function redirectFileCalls(choose: () => UserProcess | null): void {
-  for (const name of callNames) {
-    const redirected = (...args: unknown[]): unknown => {
-      const other = choose();
-      return other === null ? Reflect.get(own, name)(...args) : other.call(name, args);
-    };
-    Object.assign(fs, { [name]: redirected });
+/**
+ * Sends every synchronous call of node:fs to a process of the chosen user. Its constructor replaces these functions for all modules, as a
+ * change of user would affect them all: a call that was forgotten would otherwise run as root. Make only one.
+ */
+export class FileCallRedirect {
+  readonly #env: NodeJS.ProcessEnv;
+  readonly #processes = new Map<number, UserProcess>();
+  #user: UserIds | null = null;
+
+  constructor(env: NodeJS.ProcessEnv) {
+    this.#env = env;
+    for (const name of callNames) Object.assign(fs, { [name]: (...args: unknown[]) => this.#call(name, args) });
+    syncBuiltinESMExports();
   }
-  syncBuiltinESMExports();
+
+  /** With null, this process makes the calls itself. */
+  sendTo(user: UserIds | null): void {
+    this.#user = user;
+  }
+
+  /** The next call starts its process again. */
+  endProcesses(): void {
+    for (const one of this.#processes.values()) one.end();
+    this.#processes.clear();
+  }
+
+  #call(name: string, args: readonly unknown[]): unknown {
+    if (this.#user === null) return Reflect.get(own, name)(...args);
+    const found = this.#processes.get(this.#user.uid) ?? new UserProcess(this.#user, this.#env);
+    this.#processes.set(this.#user.uid, found);
+    return found.call(name, args);
+  }
 }

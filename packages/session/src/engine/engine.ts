@@ -199,14 +199,11 @@ export function errorOf(verdict: Verdict): LimpetError | null {
       if (verdict.why === 'schema') return new LimpetError('LIMPET_SESSION_SCHEMA');
       return verdict.why === 'moved'
         ? new LimpetError('LIMPET_MOVED')
-        : new LimpetError('LIMPET_DEADLINE', { ms: 'the given', what: 'the session could not be loaded' });
+        : new LimpetError('LIMPET_DEADLINE', { what: 'the session could not be loaded' });
     case 'unknown':
       return verdict.why === 'handed-over'
         ? new LimpetError('LIMPET_HANDED_OVER')
-        : new LimpetError('LIMPET_DEADLINE', {
-            ms: 'the given',
-            what: 'the change to the session has not been confirmed',
-          });
+        : new LimpetError('LIMPET_DEADLINE', { what: 'the change to the session has not been confirmed' });
   }
 }
 

@@ -22,6 +22,12 @@ test.each<SessionRefusal>([
   expect(afterUncaught(verdict)).toEqual(verdict);
 });
 
+test('the error of a missed deadline names no time if it does not know one', () => {
+  expect(errorOf({ kind: 'unloaded', why: 'deadline' })?.message).toBe(
+    'no answer in time: the session could not be loaded',
+  );
+});
+
 test.each(['moved', 'deadline'] as const)('a handler that has begun is not retried when its load fails: %s', (why) => {
   expect(afterUncaught({ kind: 'unloaded', why }).kind).toBe('unknown');
 });

@@ -20,11 +20,42 @@ const runningMs = 30_000;
 /** A key that no cluster has had for this long is forgotten. */
 export const appKeptMs = 400 * 86_400_000;
 
-const endedField = (app: string): string => `ended:${app}`;
+/*
+ * The hash has two kinds of fields:
+ *
+ * - A key's field is its fingerprint, and its value is `<app> <time> <signs or verifies>`.
+ * - A note's field is `<name>:<app>`. Its value must have no space, because earlier releases take such a value for that of a key.
+ */
+
+interface KeyEntry {
+  readonly fingerprint: string;
+  /** An app is named after the fingerprint of one of its first keys. */
+  readonly app: string;
+  /** When a cluster last had the key, in milliseconds since the epoch. */
+  readonly at: number;
+  /** Whether that cluster signed with it. */
+  readonly signs: boolean;
+}
+
+const noteField = (name: string, app: string): string => `${name}:${app}`;
+const isNoteField = (field: string): boolean => field.includes(':');
+
+/** The note with the time of the last `markEnding`. */
+const endedNote = 'ended';
+
+const formatKey = ({ fingerprint, app, at, signs }: KeyEntry): readonly [field: string, value: string] => [
+  fingerprint,
+  `${app} ${at} ${signs ? 'signs' : 'verifies'}`,
+];
+
+function parseKey([fingerprint, value]: readonly [string, string]): KeyEntry {
+  const [app = '', at, use] = value.split(' ');
+  return { fingerprint, app, at: Number(at), signs: use === 'signs' };
+}
 
 /**
- * Tells apart the apps that share a Redis and a prefix, by their session keys. The table has a line for each key: its app, when a cluster
- * last had it, and whether that signed with it. A key that is added beside a known one joins its app, so an app outlives each of its keys.
+ * Tells apart the apps that share a Redis and a prefix, by their session keys. A key that is added beside a known one joins its app, so
+ * an app outlives each of its keys.
  */
 export class RedisApps {
   /** The fingerprint of the signing key. */
@@ -43,7 +74,9 @@ export class RedisApps {
     const { app, keys, now } = await this.#read();
     await this.#table.write([
       ...keys.filter(({ at }) => now - at > appKeptMs).map(({ fingerprint }) => [fingerprint, ''] as const),
-      ...this.#fingerprints.map((one) => [one, `${app} ${now} ${one === this.own ? 'signs' : 'verifies'}`] as const),
+      ...this.#fingerprints.map((fingerprint) =>
+        formatKey({ fingerprint, app, at: now, signs: fingerprint === this.own }),
+      ),
     ]);
     return keys.some((key) => key.signs && now - key.at < runningMs && !this.#fingerprints.includes(key.fingerprint));
   }
@@ -58,33 +91,30 @@ export class RedisApps {
   /** Records that this app searches for sessions to end. */
   async markEnding(): Promise<void> {
     const { app, now } = await this.#read();
-    await this.#table.write([[endedField(app), String(now)]]);
+    await this.#table.write([[noteField(endedNote, app), String(now)]]);
   }
 
   /** The time since the last `markEnding` of any process of this app; infinite if Redis knows of none. */
   async sinceEndingMs(): Promise<number> {
     const { app, fields, now } = await this.#read();
-    return now - Number(fields.get(endedField(app)) ?? Number.NEGATIVE_INFINITY);
+    return now - Number(fields.get(noteField(endedNote, app)) ?? Number.NEGATIVE_INFINITY);
   }
 
-  /** A value that all machines of this app share. It has no spaces, because a line with one is that of a key. */
+  /** A value that all machines of this app share. */
   async readNote(name: string): Promise<string | undefined> {
     const { app, fields } = await this.#read();
-    return fields.get(`${name}:${app}`);
+    return fields.get(noteField(name, app));
   }
 
-  /** An empty value deletes the note. */
+  /** An empty value deletes the note. A value has no spaces. */
   async writeNote(name: string, value: string): Promise<void> {
     const { app } = await this.#read();
-    await this.#table.write([[`${name}:${app}`, value]]);
+    await this.#table.write([[noteField(name, app), value]]);
   }
 
   async #read() {
     const [fields, now] = await Promise.all([this.#table.read(), this.#table.now()]);
-    const keys = [...fields].flatMap(([fingerprint, line]) => {
-      const [app = '', at, use] = line.split(' ');
-      return at === undefined ? [] : [{ fingerprint, app, at: Number(at), signs: use === 'signs' }];
-    });
+    const keys = [...fields].filter(([field]) => !isNoteField(field)).map(parseKey);
     const known = keys.filter(({ fingerprint }) => this.#fingerprints.includes(fingerprint)).map(({ app }) => app);
     const [app = ''] = (known.length > 0 ? known : [...this.#fingerprints]).sort();
     return { app, keys, fields, now };

@@ -1,4 +1,4 @@
-import { classifyError, reasonOf } from '../repository/store-errors.ts';
+import { classifyError, reasonOf, urlFaults } from '../repository/store-errors.ts';
 import type { RedisConnection } from './redis-contract.ts';
 
 /** So many keys do not all belong to one master of a Cluster by chance. */
@@ -16,9 +16,6 @@ export async function assertServesAllKeys(redis: RedisConnection, prefix: string
   } catch (error) {
     if (reasonOf(error).startsWith('MOVED')) throw classifyError(error);
     const server = String(await redis.send(prefix, true, ['INFO', 'server']).catch(() => ''));
-    if (/^(?:redis|server)_mode:sentinel/m.test(server))
-      throw new Error(
-        'ERR unknown command: this server is a Sentinel, so add ?sentinel=<name of the master> to the URL',
-      );
+    if (/^(?:redis|server)_mode:sentinel/m.test(server)) throw new Error(urlFaults.sentinel);
   }
 }

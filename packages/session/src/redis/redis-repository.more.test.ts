@@ -288,7 +288,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await a.commit(held, request, inputOf({ n: 2 }))).toEqual({ kind: 'unknown', why: 'deadline' });
       // A synchronous throw instead of a rejection would crash the worker.
       await expect(a.open(id, nextRequest())).rejects.toThrow('does not respond');
-      expect(a.troubles).toEqual({ refused: 2, restored: 0, lost: 0 });
+      expect(a.errorCounters).toEqual({ refused: 2, restored: 0, lost: 0 });
       redis.signal('SIGCONT');
       await until(
         () =>
@@ -302,7 +302,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     });
 
     test('serves old and new sessions with serve-from-memory while Redis is stopped, and writes them afterwards', async () => {
-      const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: 800 });
+      const a = await openAnother({ failureMode: 'serve-from-memory', timeoutMs: 800 });
       const id = await begin(a, { n: 1 });
       redis.signal('SIGSTOP');
       expect(await write(a, id, { n: 2 })).toBe('safe');
@@ -321,7 +321,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     });
 
     test('lets a user from another process wait for Redis despite serve-from-memory, and shows the change made there', async () => {
-      const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: undefined, deadlineMs: 20_000 });
+      const a = await openAnother({ failureMode: 'serve-from-memory', timeoutMs: undefined, deadlineMs: 20_000 });
       const [id, stayed] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
       await a.open(id, nextRequest());
       await write(await openAnother(), id, { n: 2 });
@@ -352,7 +352,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(a, id)).toEqual({ n: 2 });
       expect(await read(a, ended)).toBeNull();
       expect(await a.settle(10_000)).toBe(0);
-      expect(a.troubles).toMatchObject({ restored: 1, lost: 0 });
+      expect(a.errorCounters).toMatchObject({ restored: 1, lost: 0 });
       expect(await read(await openAnother(), id)).toEqual({ n: 2 });
     });
 
@@ -367,7 +367,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       await operator('COPY', 'before', name, 'REPLACE');
       expect(await write(b, id, { n: 10 })).toBe('safe');
       await until(async () => ((await read(a, id)) as { n: number }).n === 10, 'the news of the write');
-      expect(a.troubles).toEqual({ refused: 0, restored: 0, lost: 1 });
+      expect(a.errorCounters).toEqual({ refused: 0, restored: 0, lost: 1 });
       a.close(id, running);
     });
 

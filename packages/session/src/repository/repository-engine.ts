@@ -25,7 +25,7 @@ import { Lease, outwaitLeases } from './lease.ts';
 import { Loader } from './loader.ts';
 import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
 import { isStandInId, nameOfStandIn, standInFor } from './stand-in-id.ts';
-import { isSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
+import { chooseSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
 import { attributeField } from './stored-record.ts';
 import { SessionTransfer } from './transfer.ts';
@@ -40,7 +40,8 @@ export interface RepositoryEngineOptions extends VersionBuilderOptions {
   readonly keys: readonly Uint8Array[];
   /** The limits of this process's cache. */
   readonly cache: SessionCacheLimits;
-  readonly trouble: StoreTrouble;
+  /** What requests do while the repository does not respond. */
+  readonly failureMode: StoreTrouble;
   /** How long a request waits for the repository. Default: `deadlineMs`. */
   readonly timeoutMs?: number | undefined;
   /** Replaces the repository's lease for this process's own reads. Above that lease, an end elsewhere is seen late. */
@@ -80,7 +81,7 @@ export class RepositoryEngine implements Engine {
   readonly #health: StoreHealth;
   readonly #writer: Writer;
   readonly #uses: ExpiryRefresher;
-  readonly #trouble: StoreErrors;
+  readonly #errors: StoreErrors;
   readonly #unheld = new MissingSessionCounter();
   #refused = 0;
   readonly #sweep: NodeJS.Timeout;
@@ -97,7 +98,7 @@ export class RepositoryEngine implements Engine {
     this.#silentAfterMs = options.timeoutMs ?? Math.min(silentAfterMsDefault, options.deadlineMs);
     this.#cache = new SessionCache(options.cache);
     this.#versions = new VersionBuilder(options);
-    this.#trouble = new StoreErrors(options.report);
+    this.#errors = new StoreErrors(options.report);
     this.#lease = new Lease(options.leaseMs ?? client.leaseMs, async () => client.confirm?.());
     this.#health = new StoreHealth({
       timeouts: this.#timeouts,
@@ -105,7 +106,7 @@ export class RepositoryEngine implements Engine {
       cutOffAfterMs: this.#timeoutMs,
       ping: () => client.ping(),
       turned: (isSilent) =>
-        isSilent ? this.#trouble.silent(options.trouble) : options.report('the external store answers again'),
+        isSilent ? this.#errors.silent(options.failureMode) : options.report('the external store answers again'),
       cutOffChanged: () => options.cutOffChanged?.(),
     });
     const parts: RepositoryParts = {
@@ -118,10 +119,10 @@ export class RepositoryEngine implements Engine {
       timeoutMs: this.#timeoutMs,
       waitBudgetMs: (session) => this.#waitBudgetMs(session),
       epoch: () => this.#epoch,
-      trouble: this.#trouble,
+      errors: this.#errors,
       idleMs: options.idleMs,
       report: options.report,
-      isPromising: options.trouble === 'serve-from-memory',
+      isPromising: options.failureMode === 'serve-from-memory',
     };
     this.#writer = new Writer(parts);
     this.#loader = new Loader({
@@ -140,7 +141,7 @@ export class RepositoryEngine implements Engine {
 
   /** Requests with a session fail, because the repository has been unusable for longer than they wait. */
   get isCutOff(): boolean {
-    return this.#health.isCutOff && this.#options.trouble === 'fail';
+    return this.#health.isCutOff && this.#options.failureMode === 'fail';
   }
 
   /** Why the repository cannot be used as it is set up. Null if it can, or is not up yet. */
@@ -151,11 +152,9 @@ export class RepositoryEngine implements Engine {
       const failed = await this.#timeouts.within<unknown>(checkMs, tried, () => null).then(() => null, reasonOf);
       if (failed === null) return null;
       // While a Cluster or the Sentinels are being reached, only the connection has the reason.
-      const { lastError } = this.troubles;
-      const faults = [lastError?.text ?? '', failed].filter(isSetupFault);
-      // Another command may have failed first, with a reply that lacks the remedy of the check.
-      const fault = faults.find((text) => text.includes('add ?')) ?? faults[0];
-      if (fault !== undefined || lastError !== undefined || performance.now() > untilMs) return fault ?? null;
+      const { lastError } = this.errorCounters;
+      const fault = chooseSetupFault([lastError?.text ?? '', failed]);
+      if (fault !== null || lastError !== undefined || performance.now() > untilMs) return fault;
       await new Promise((resolve) => setTimeout(resolve, checkAgainMs));
     }
   }
@@ -163,7 +162,9 @@ export class RepositoryEngine implements Engine {
   /** Returns why Redis denies what `wanted` needs, or null. It does not wait long for a Redis that is down or very large. */
   async decideFormerUse(wanted: WantedFormerUse): Promise<string | null> {
     const decided = this.former?.decide(wanted).then(() => null, reasonOf) ?? Promise.resolve(null);
-    return this.troubles.lastError === undefined ? await this.#timeouts.within(checkMs, decided, () => null) : null;
+    return this.errorCounters.lastError === undefined
+      ? await this.#timeouts.within(checkMs, decided, () => null)
+      : null;
   }
 
   /** Counts only this process's cache. */
@@ -172,8 +173,8 @@ export class RepositoryEngine implements Engine {
   }
 
   /** The repository errors that this process has seen. */
-  get troubles(): RepositoryCounters {
-    return this.#trouble.read();
+  get errorCounters(): RepositoryCounters {
+    return this.#errors.read();
   }
 
   /** New sessions that were refused because the cache is full of sessions in use or with pending writes. */
@@ -204,12 +205,12 @@ export class RepositoryEngine implements Engine {
   // ——— Events of the repository ———
 
   changed(name: string): void {
-    const session = this.#outrun(name, true);
+    const session = this.#markStale(name, true);
     if (session?.running.size === 0 && !session.isUnwritten) this.#cache.drop(session);
   }
 
   /** Marks the cached session, and any load in progress, as possibly stale. */
-  #outrun(name: string, isSuperseded: boolean): CachedSession | undefined {
+  #markStale(name: string, isSuperseded: boolean): CachedSession | undefined {
     this.#loader.outrun(name);
     const session = this.#cache.named(name);
     if (session === undefined) return undefined;
@@ -230,7 +231,7 @@ export class RepositoryEngine implements Engine {
   }
 
   failed(why: string): void {
-    this.#trouble.failed(why);
+    this.#errors.failed(why);
   }
 
   // ——— Engine ———
@@ -246,8 +247,8 @@ export class RepositoryEngine implements Engine {
   /** Needed also where every `open` reads the repository: a session whose user was elsewhere may have ended there, and is not restored. */
   doubt(id: SessionId, wasElsewhere = false, mayHaveEnded = wasElsewhere): void {
     const name = this.#client.nameOf(id);
-    this.#outrun(name, mayHaveEnded);
-    if (wasElsewhere && this.#options.trouble === 'serve-from-memory') this.#roaming.set(name, performance.now());
+    this.#markStale(name, mayHaveEnded);
+    if (wasElsewhere && this.#options.failureMode === 'serve-from-memory') this.#roaming.set(name, performance.now());
   }
 
   open(id: SessionId, request: RequestId, waitMs?: number): SessionHandle | null | Promise<SessionHandle | null> {
@@ -285,7 +286,7 @@ export class RepositoryEngine implements Engine {
     this.#cache.put(session);
     this.#writer.send(session);
     const safety = this.safe(session, request);
-    if (safety instanceof Promise) void safety.then((stored) => isUnsaved(stored) && this.#trouble.refused());
+    if (safety instanceof Promise) void safety.then((stored) => isUnsaved(stored) && this.#errors.refused());
     return safety;
   }
 
@@ -410,13 +411,13 @@ export class RepositoryEngine implements Engine {
     waitMs = Number.POSITIVE_INFINITY,
   ): CachedSession | null | Promise<CachedSession | null> {
     const cached = this.#cache.get(id);
-    const isServing = this.#options.trouble === 'serve-from-memory';
+    const isServing = this.#options.failureMode === 'serve-from-memory';
     const { isSilent, isCutOff } = this.#health;
     const waitBudgetMs = this.#waitBudgetMs(cached);
     const isNewest = cached?.epoch === this.#epoch && this.#client.isTracking && this.#lease.holds();
     if (cached !== undefined && (isNewest || (isServing && waitBudgetMs === 0))) return this.#enter(cached, request);
     if (isSilent && isCutOff) {
-      this.#trouble.refused();
+      this.#errors.refused();
       return Promise.reject(this.#notLoaded());
     }
     const asking = `${id} ${request}`;
@@ -437,7 +438,7 @@ export class RepositoryEngine implements Engine {
         return this.#enter(session, request);
       },
       (error: unknown) => {
-        this.#trouble.refused();
+        this.#errors.refused();
         throw error;
       },
     );
@@ -447,7 +448,7 @@ export class RepositoryEngine implements Engine {
   #waitBudgetMs(session: CachedSession | undefined): number {
     const { isSilent, isCutOff } = this.#health;
     if (isSilent && isCutOff) return 0;
-    if (session === undefined || this.#options.trouble === 'fail' || this.#roaming.has(session.name))
+    if (session === undefined || this.#options.failureMode === 'fail' || this.#roaming.has(session.name))
       return this.#timeoutMs;
     return isSilent ? 0 : this.#silentAfterMs;
   }
@@ -482,8 +483,7 @@ const living = (session: CachedSession | null): CachedSession | null | Promise<n
   const { safety } = session;
   if (!(safety instanceof Promise)) return null;
   return safety.then((verdict) => {
-    if (isUnsaved(verdict))
-      throw new LimpetError('LIMPET_DEADLINE', { ms: 'the given', what: 'the end of the session is not written' });
+    if (isUnsaved(verdict)) throw new LimpetError('LIMPET_DEADLINE', { what: 'the end of the session is not written' });
     return null;
   });
 };

@@ -38,7 +38,7 @@ export async function openNode(url: string, options: Partial<RepositoryEngineOpt
       keys: [secret],
       generateId: mint,
       parse: (text) => parseSessionId(text, [key]),
-      trouble: 'fail',
+      failureMode: 'fail',
       report: () => {},
     },
     // Long enough for a busy machine. Tests of the timeout set their own.

@@ -34,6 +34,17 @@ export const isSetupFault = (reason: string): boolean =>
     reason,
   );
 
+/** The setup faults of a URL that names one server of a group. Each begins as the reply of Redis does. */
+export const urlFaults = {
+  cluster:
+    'MOVED to another server: this is a Redis Cluster, so add ?cluster to the URL, or give Limpet a client for Clusters',
+  sentinel: 'ERR unknown command: this server is a Sentinel, so add ?sentinel=<name of the master> to the URL',
+};
+
+/** The setup fault to report among these errors, or null. A wrong URL comes first, because it causes the others. */
+export const chooseSetupFault = (reasons: readonly string[]): string | null =>
+  reasons.find((reason) => Object.values(urlFaults).includes(reason)) ?? reasons.find(isSetupFault) ?? null;
+
 const reasonCharactersMax = 300;
 
 /** One printable line. The arguments that Redis echoes are cut off: they can be a password or session data. */
@@ -49,8 +60,7 @@ export function reasonOf(error: unknown): string {
 
 /** Adds the remedy to the replies of Redis that lack one. It leaves out their details, so that each is reported once. */
 function explain(reply: string, prefix: string | undefined): string {
-  if (reply.startsWith('MOVED '))
-    return 'MOVED to another server: this is a Redis Cluster, so add ?cluster to the URL, or give Limpet a client for Clusters';
+  if (reply.startsWith('MOVED ')) return urlFaults.cluster;
   const isKeyDenied = /\bNOPERM\b.* access .*\bkeys?\b|can't access at least one of the keys/.test(reply);
   return isKeyDenied && prefix !== undefined
     ? `NOPERM this user may not use the keys that begin with ${prefix}: add ~${prefix}* to its ACL`

@@ -212,7 +212,7 @@ export class RequestSession implements FacadeOwner {
   }
 
   rollback(): readonly string[] {
-    return this.#scope.live?.restore(this.#scope.accesses) ?? [];
+    return this.#scope.live?.rollback(this.#scope.accesses) ?? [];
   }
 
   update<Result>(change: (session: Partial<SessionData>) => Result): Result {
@@ -239,7 +239,7 @@ export class RequestSession implements FacadeOwner {
     }
     this.#head = 'announced';
     const id = this.idOf(this.#scope);
-    const isRenewed = isRenewing && live?.hasUnpublished(accesses) === true;
+    const isRenewed = isRenewing && live?.hasUncommitted(accesses) === true;
     return id !== this.#presented || isRolling || isRenewed ? { kind: 'give', id } : { kind: 'keep' };
   }
 
@@ -266,7 +266,11 @@ export class RequestSession implements FacadeOwner {
     const { live, accesses } = this.#scope;
     warnFailed(this.#request, error);
     if (!isTooLarge(error)) return unknown;
-    live?.withdraw(accesses);
+    if (live !== null) {
+      live.rollback(accesses);
+      // No later commit of this request may contain what the rollback has left to others.
+      accesses.seen.clear();
+    }
     this.#failure = { kind: 'too-large' };
     return this.#failure;
   }
@@ -395,13 +399,13 @@ export class RequestSession implements FacadeOwner {
     if (handle === null || live === null) return isIdUnsent ? null : this.#deleteAlone(response);
     if (isDraft) return isIdUnsent ? null : this.#commitDraft(handle, live, response);
     if (handle.deleted) {
-      const isRefused = accesses.hasWritten || live.hasUnpublished(accesses) || this.#fate.kind === 'renewed';
+      const isRefused = accesses.hasWritten || live.hasUncommitted(accesses) || this.#fate.kind === 'renewed';
       return isRefused ? this.#onceSafe(handle, gone) : null;
     }
     if (this.#fate.kind === 'renewed' && !isIdUnsent) return this.#commitRenewal(handle, live, this.#fate.id, response);
     const collected = live.collect(accesses);
     if (isEmpty(collected.change) && !this.#needsLogEntry(response !== null, isEnd)) return null;
-    return this.#send(handle, collected, { response, replaces: null }, () => live.published(collected));
+    return this.#send(handle, collected, { response, replaces: null }, () => live.markCommitted(collected));
   }
 
   /** Whether a commit without changes is still needed, to record the request's id or response for a retry. */
@@ -417,7 +421,7 @@ export class RequestSession implements FacadeOwner {
     const collected = live.collectAll(this.#scope.accesses);
     const replaces = 'old' in this.#fate ? this.#fate.old.id : null;
     return this.#send(handle, collected, { response, replaces }, () => {
-      live.published(collected);
+      live.markCommitted(collected);
       this.#scope.isDraft = false;
       this.#fate = kept;
     });
@@ -448,7 +452,7 @@ export class RequestSession implements FacadeOwner {
     const next = this.#engine.create(id, this.#request);
     if (!this.#opened.includes(id)) this.#opened.push(id);
     return this.#send(next, collected, { response, replaces: handle.id }, () => {
-      live.published(collected);
+      live.markCommitted(collected);
       live.leave(this.#scope.accesses);
       this.#enter(this.#scope, next);
       this.#scope.live?.inheritFrom(live);

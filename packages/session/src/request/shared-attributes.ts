@@ -9,19 +9,16 @@ import {
 } from '@limpet/core';
 import {
   assertAttributeFits,
-  assertCopyable,
   assertSessionFits,
   canonicalize,
   encodeChecked,
-  encodeTree,
-  isSameEncoding,
   type SizeLimits,
   watchSize,
 } from '../codec/codec.ts';
-import { readAttribute, replaceOriginal } from '../codec/originals.ts';
 import { isSameValue } from '../codec/same-value.ts';
-import { isObject, isTree, TreeSnapshot } from '../codec/tree.ts';
+import { isObject } from '../codec/tree.ts';
 import type { SessionHandle } from '../engine/engine.ts';
+import { AttributeSlot } from './attribute-slot.ts';
 import {
   idleTimeoutAfterChange,
   schemaAfterChange,
@@ -119,44 +116,6 @@ export interface CollectedChanges {
   readonly carries: readonly CarriedRequest[];
 }
 
-interface AttributeSlot {
-  value: unknown;
-  /** False if deleted and the deletion is not committed yet. */
-  isPresent: boolean;
-  /** The committed bytes that `value` was decoded from or last committed as. Undefined for a new attribute. */
-  base: Encoded | undefined;
-  /** What the unchanged `value` is compared with: its snapshot if it is a tree, or else its encoding before `canonicalize`. */
-  own: TreeSnapshot | Encoded | undefined;
-  /** The same for the change that was collected last. It becomes `own` when the commit succeeds. */
-  candidate: TreeSnapshot | Encoded | undefined;
-  /** Assigned or deleted since the last commit. */
-  isDirty: boolean;
-}
-
-function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
-  slot.value = value;
-  slot.isPresent = isPresent;
-  slot.isDirty = true;
-}
-
-/** Null if the value is as `own` has it. Otherwise its canonical bytes, and its new `own`. Throws LIMPET_NOT_COPYABLE. */
-function encodeIfChanged(
-  name: string,
-  { value, own }: AttributeSlot,
-): { bytes: Encoded; own: TreeSnapshot | Encoded } | null {
-  let encoded: Encoded | undefined;
-  if (own instanceof TreeSnapshot) {
-    if (own.matches(value)) return null;
-  } else if (own !== undefined) {
-    encoded = encodeChecked(name, value);
-    if (isSameEncoding(encoded, own)) return null;
-  }
-  if (isTree(value)) return { bytes: encodeTree(name, value), own: TreeSnapshot.of(value) };
-  encoded ??= encodeChecked(name, value);
-  assertCopyable(name, value);
-  return { bytes: canonicalize(encoded), own: encoded };
-}
-
 export const noChange: CollectedChanges = { change: { set: new Map(), remove: [] }, carries: [] };
 
 export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
@@ -221,16 +180,8 @@ export class SharedAttributes {
     const use = accesses.recordWrite(name);
     if (isObject(value)) use.isReferenced = true;
     const slot = this.#current(name);
-    if (slot === undefined)
-      this.#slots.set(name, {
-        value,
-        isPresent: true,
-        base: undefined,
-        own: undefined,
-        candidate: undefined,
-        isDirty: true,
-      });
-    else assign(slot, value, true);
+    if (slot === undefined) this.#slots.set(name, new AttributeSlot(value));
+    else slot.assign(value, true);
   }
 
   delete(accesses: AccessTracker, name: string): void {
@@ -240,7 +191,7 @@ export class SharedAttributes {
       return;
     }
     accesses.recordWrite(name);
-    assign(slot, undefined, false);
+    slot.assign(undefined, false);
   }
 
   /** Listing counts as a read of every attribute, including those with an uncommitted deletion. */
@@ -290,7 +241,10 @@ export class SharedAttributes {
       const committed = this.#handle.attributes.get(name);
       if (slot === undefined && committed !== undefined) set.set(name, committed);
       else if (slot !== undefined)
-        set.set(name, this.#changed(name, slot) ?? slot.base ?? canonicalize(encodeChecked(name, slot.value)));
+        set.set(
+          name,
+          this.#encodeChange(name, slot) ?? slot.committed ?? canonicalize(encodeChecked(name, slot.value)),
+        );
     }
     const schema = schemaAfterChange(this.#handle);
     if (schema !== undefined) set.set(schemaAttribute, schema);
@@ -301,23 +255,18 @@ export class SharedAttributes {
   }
 
   /** Marks the collected values as committed. */
-  published({ change, carries }: CollectedChanges): void {
+  markCommitted({ change, carries }: CollectedChanges): void {
     for (const [name, bytes] of change.set) {
-      this.#markPublished(name, carries);
-      const slot = this.#slots.get(name);
-      if (slot === undefined) continue;
-      if (slot.base !== bytes) replaceOriginal(slot.base, slot.candidate instanceof TreeSnapshot ? bytes : null);
-      slot.base = bytes;
-      slot.own = slot.candidate ?? bytes;
-      slot.isDirty = false;
+      this.#markCommitted(name, carries);
+      this.#slots.get(name)?.markCommitted(bytes);
     }
     for (const name of change.remove) {
-      this.#markPublished(name, carries);
+      this.#markCommitted(name, carries);
       this.#slots.delete(name);
     }
   }
 
-  #markPublished(name: string, carries: readonly CarriedRequest[]): void {
+  #markCommitted(name: string, carries: readonly CarriedRequest[]): void {
     for (const { request, seen } of this.#running) {
       const use = seen.get(name);
       if (use === undefined) continue;
@@ -334,7 +283,7 @@ export class SharedAttributes {
     const others = former.#running;
     for (const [name, slot] of former.#slots) {
       if (slot.isPresent && !others.some(({ seen }) => seen.get(name)?.isReferenced))
-        this.#slots.set(name, { ...slot });
+        this.#slots.set(name, slot.copy());
     }
   }
 
@@ -345,18 +294,18 @@ export class SharedAttributes {
   assertCopyable(accesses: AccessTracker): void {
     for (const { name, isReferenced } of accesses.seen.values()) {
       const slot = isReferenced ? this.#slots.get(name) : undefined;
-      if (!slot?.isPresent || (slot.own instanceof TreeSnapshot && slot.own.provesCopyable(slot.value))) continue;
+      if (!slot?.isPresent) continue;
       try {
-        assertCopyable(name, slot.value);
+        slot.assertCopyable(name);
       } catch (error) {
-        this.#drop(name);
+        this.#dropUncopyable(name);
         throw error;
       }
     }
   }
 
   /** Whichever request finds the invalid value, the one that has put it there must not report success. */
-  #drop(name: string): void {
+  #dropUncopyable(name: string): void {
     this.#slots.delete(name);
     for (const { seen } of this.#running) {
       const use = seen.get(name);
@@ -365,19 +314,22 @@ export class SharedAttributes {
   }
 
   /** Whether an attribute that this request has written or refers to differs from its committed value. */
-  hasUnpublished(accesses: AccessTracker): boolean {
-    return accesses.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
+  hasUncommitted(accesses: AccessTracker): boolean {
+    return accesses.some((use) => mayHaveChanged(use) && this.#isUncommitted(use.name));
   }
 
-  /** Rolls back the attributes that no other request has used. Returns the names of those that may still hold a change. */
-  restore(accesses: AccessTracker): readonly string[] {
+  /**
+   * Undoes the request's changes without disturbing another. An attribute that another running request has used stays changed, because that
+   * request must commit the value that it saw. Returns the names of those that may still hold a change.
+   */
+  rollback(accesses: AccessTracker): readonly string[] {
     const left = new Set<string>();
     for (const [name, use] of accesses.seen) {
       use.isDropped = false;
       if (use.isCarried) left.add(name);
       if (!mayHaveChanged(use)) continue;
       if (this.#isUsedByAnother(accesses, name)) {
-        if (this.#isUnpublished(name)) left.add(name);
+        if (this.#isUncommitted(name)) left.add(name);
         continue;
       }
       this.#slots.delete(name);
@@ -388,17 +340,8 @@ export class SharedAttributes {
   }
 
   /**
-   * Rolls back a refused request's changes and stops tracking them. Attributes that another running request has used stay changed, because
-   * that request must commit the values that it saw, or be refused too.
-   */
-  withdraw(accesses: AccessTracker): void {
-    this.restore(accesses);
-    accesses.seen.clear();
-  }
-
-  /**
-   * The session log has refused the request's commit: its uncommitted changes are dropped, so that no later request reads or commits them.
-   * Running requests that have used a dropped attribute are aborted too, because their responses and changes may depend on it.
+   * Undoes all the request's changes, because the session log has refused them. Unlike `rollback`, it also aborts the running requests
+   * that have used one of them, because their responses and changes may depend on it.
    */
   abort(first: AccessTracker): void {
     const aborted = new Set([first]);
@@ -416,10 +359,10 @@ export class SharedAttributes {
     }
   }
 
-  /** `#isUnpublished` without throwing: a value that cannot be encoded is not the committed one. */
+  /** `#isUncommitted` without throwing: a value that cannot be encoded is not the committed one. */
   #differs(name: string): boolean {
     try {
-      return this.#isUnpublished(name);
+      return this.#isUncommitted(name);
     } catch {
       return true;
     }
@@ -436,21 +379,16 @@ export class SharedAttributes {
   #current(name: string): AttributeSlot | undefined {
     const committed = this.#handle.attributes.get(name);
     const slot = this.#slots.get(name);
-    if (slot !== undefined && (slot.base === committed || this.#handle.deleted || this.#isOurs(name, slot, committed)))
+    if (
+      slot !== undefined &&
+      (slot.committed === committed || this.#handle.deleted || this.#keepsSlot(name, slot, committed))
+    )
       return slot;
     if (committed === undefined) {
       this.#slots.delete(name);
       return undefined;
     }
-    const { value, snapshot } = readAttribute(committed);
-    const fresh: AttributeSlot = {
-      value,
-      isPresent: true,
-      base: committed,
-      own: snapshot ?? committed,
-      candidate: undefined,
-      isDirty: false,
-    };
+    const fresh = AttributeSlot.decode(committed);
     this.#slots.set(name, fresh);
     return fresh;
   }
@@ -458,14 +396,14 @@ export class SharedAttributes {
   /**
    * Whether to keep the slot after the committed value was replaced from outside, as by a repository reload. Uncommitted changes are kept.
    */
-  #isOurs(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
-    if (committed !== undefined && slot.base !== undefined && isSameValue(slot.base, committed)) {
-      slot.base = committed;
+  #keepsSlot(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
+    if (committed !== undefined && slot.committed !== undefined && isSameValue(slot.committed, committed)) {
+      slot.committed = committed;
       return true;
     }
-    const isUnpublished = slot.isDirty || (isObject(slot.value) && this.#changed(name, slot) !== null);
-    if (isUnpublished) Object.assign(slot, { base: committed, own: undefined, isDirty: true });
-    return isUnpublished;
+    const isUncommitted = slot.isDirty || (isObject(slot.value) && this.#encodeChange(name, slot) !== null);
+    if (isUncommitted) slot.rebase(committed);
+    return isUncommitted;
   }
 
   #compare(name: string, set: Map<string, Encoded>, remove: string[]): void {
@@ -478,33 +416,27 @@ export class SharedAttributes {
       return;
     }
     if (!slot.isDirty && !isObject(slot.value)) return;
-    const bytes = this.#changed(name, slot);
+    const bytes = this.#encodeChange(name, slot);
     if (bytes !== null) set.set(name, bytes);
   }
 
   /**
-   * Returns the canonical bytes if the value differs from `base`, else null. A value that cannot be serialized throws and is reset to the
-   * committed one, so that it throws only once.
+   * As the slot's `encodeChange`. A value that cannot be serialized is reset to the committed one, so that it throws only once.
    */
-  #changed(name: string, slot: AttributeSlot): Encoded | null {
+  #encodeChange(name: string, slot: AttributeSlot): Encoded | null {
     try {
-      const found = encodeIfChanged(name, slot);
-      slot.candidate = found?.own ?? slot.own;
-      if (found !== null && (slot.base === undefined || !isSameValue(found.bytes, slot.base))) return found.bytes;
-      slot.own = slot.candidate;
-      slot.isDirty = false;
-      return null;
+      return slot.encodeChange(name);
     } catch (error) {
-      this.#drop(name);
+      this.#dropUncopyable(name);
       throw error;
     }
   }
 
-  #isUnpublished(name: string): boolean {
+  #isUncommitted(name: string): boolean {
     const slot = this.#slots.get(name);
     if (slot === undefined) return false;
     if (!slot.isPresent) return this.#handle.attributes.has(name);
-    return (slot.isDirty || isObject(slot.value)) && this.#changed(name, slot) !== null;
+    return (slot.isDirty || isObject(slot.value)) && this.#encodeChange(name, slot) !== null;
   }
 
   #collected(accesses: AccessTracker, change: Change): CollectedChanges {

@@ -306,7 +306,7 @@ export class StoreCommits {
   }
 }
 
-const unconfirmed = { ms: 'the given', what: 'an earlier change to the session has not been confirmed' };
+const unconfirmed = { what: 'an earlier change to the session has not been confirmed' };
 
 function generationOf({ attributes }: SessionHandle, sid: string): unknown {
   const stored = attributes.get(generationAttribute);

@@ -226,7 +226,7 @@ async function openRepositoryStore(
     absoluteMs,
     ...(keyLifeMs !== undefined && { keyLifeMs }),
     cache: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
-    trouble: storeTrouble ?? 'fail',
+    failureMode: storeTrouble ?? 'fail',
     report: createReporter(String(repository)),
     // An idle worker sends its statistics only every ten seconds.
     cutOffChanged: () => processPace.markActive(),
@@ -248,7 +248,7 @@ async function openRepositoryStore(
       bytes: engine.counts.bytes,
       unheld: engine.unheld,
       isCutOff: engine.isCutOff,
-      work: { ...noStats.work, refused: engine.refused, repository: engine.troubles },
+      work: { ...noStats.work, refused: engine.refused, repository: engine.errorCounters },
     }),
     sessions: engine,
     async flush() {

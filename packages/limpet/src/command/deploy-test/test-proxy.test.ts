@@ -84,6 +84,14 @@ describe('the traffic of a test', () => {
     );
   });
 
+  test('advises single quotes only for a command that has sent no request and does not name BASE_URL', async () => {
+    const { traffic, get } = await startProxy(respondWithPath);
+    expect(traffic.adviseQuotes('curl -f /')).toEqual([expect.stringContaining('single quotes')]);
+    expect(traffic.adviseQuotes('false && curl -f $BASE_URL/')).toEqual([]);
+    await get('/200');
+    expect(traffic.adviseQuotes('npm test')).toEqual([]);
+  });
+
   test('raises a doubt until a response is no redirect', async () => {
     const { traffic, get } = await startProxy(respondWithPath);
     expect(traffic.describe()).toBe('BASE_URL got no request');

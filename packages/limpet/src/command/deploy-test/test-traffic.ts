@@ -37,6 +37,14 @@ export class TestTraffic {
     return `BASE_URL got ${count(this.#requests, 'request')}: ${parts.join(', ')}`;
   }
 
+  /** Advice for a command that has sent no request and does not name BASE_URL, as after the owner's shell has replaced it. */
+  adviseQuotes(command: string): readonly string[] {
+    if (this.#requests > 0 || command.includes('BASE_URL')) return [];
+    return [
+      'If you have written $BASE_URL in double quotes, your shell has replaced it too early: put the command in single quotes',
+    ];
+  }
+
   /** Why a command that has passed says little about the version, or null. */
   findDoubt(name: string): string | null {
     if (this.#requests === 0)

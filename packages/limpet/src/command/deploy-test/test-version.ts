@@ -45,17 +45,18 @@ export async function testVersion(
     const ran = url === null ? null : await runTest(ask, { ...tested, url }, test);
     const { failure, output } = await ask('end-test', { failure: ran?.failure ?? null });
     const traffic = ran === null ? [] : [ran.traffic.describe()];
+    const advice = ran?.traffic.adviseQuotes(call.flags.get('--test')?.[0] ?? '') ?? [];
     if (failure === null) {
       say([`${name} has passed its test (${ms(Math.round(performance.now() - begin))})`, ...traffic].join('. '));
       const doubt = ran?.traffic.findDoubt(name);
-      if (doubt) call.screen.err(`warning: ${doubt}`);
+      if (doubt) call.screen.err(`warning: ${[doubt, ...advice].join('. ')}`);
       return tested;
     }
     show([...(ran?.output ?? []), ...output].slice(-shownLinesMax));
     const { lastRecall } = await ask('status', null);
     const warning = lastRecall?.version === name ? (lastRecall.warning ?? []) : [];
     const verdict = `${name} has failed its test, and is not deployed: ${failure}`;
-    reportFailure(call, [verdict, traffic, warning].flat().join('. '));
+    reportFailure(call, [verdict, traffic, advice, warning].flat().join('. '));
     return null;
   } catch (error) {
     // A tested worker ends by itself when its supervisor is gone, unless it hangs.

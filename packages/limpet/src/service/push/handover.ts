@@ -38,16 +38,14 @@ export class Handover {
     return join(this.#paths.has(path) ? this.#link : this.#shared, path);
   }
 
+  /** Whether the new release has to reach this path through the replaced one, which has or will get its newest content. */
   #canPass(path: string, replaced: string): boolean {
-    const [home, used] = [statOf(join(this.#shared, path)), realOf(join(replaced, path))];
-    if (home?.isFile() === false || hasLinkAbove(replaced, path)) return false;
-    if (used === null) return home === undefined && isLinkToShared(replaced, path);
-    // SQLite keeps its journal beside the real file, so that cannot move while the app runs.
-    if (!statOf(used)?.isFile() || isSqlite(used)) return false;
-    if (used === realOf(join(this.#shared, path))) return true;
-    const holder = listReleases(siteOf(replaced)).find((release) => join(release, path) === used);
-    const isWritten = holder !== undefined && !readRecord('made', holder)?.isUnchanged(path);
-    return isWritten && (statOf(used)?.mtimeMs ?? 0) >= (home?.mtimeMs ?? 0);
+    const home = join(this.#shared, path);
+    const used = realOf(join(replaced, path));
+    const isSharedAsFolder = statOf(home)?.isFile() === false || hasLinkAbove(replaced, path);
+    if (isSharedAsFolder) return false;
+    if (used === null) return isYetToBeWritten(replaced, path, home);
+    return isMovable(used) && (used === realOf(home) || isSavedInRelease(used, path, home, siteOf(replaced)));
   }
 
   /** For a release that serves. The other releases then follow its link, so that a rollback finds the newest content too. */
@@ -64,13 +62,29 @@ export class Handover {
   }
 }
 
+/** Whether the release links to a shared file that does not exist yet. */
+const isYetToBeWritten = (release: string, path: string, home: string): boolean =>
+  statOf(home) === undefined && isLinkToShared(release, path);
+
+/** SQLite keeps its journal beside the real file, so that cannot move while the app runs. */
+const isMovable = (file: string): boolean => statOf(file)?.isFile() === true && !isSqlite(file);
+
+/** Whether the app has saved `file` in one of the site's releases, no earlier than `home` was written. */
+function isSavedInRelease(file: string, path: string, home: string, site: string): boolean {
+  const holder = listReleases(site).find((release) => join(release, path) === file);
+  const isWritten = holder !== undefined && !readRecord('made', holder)?.isUnchanged(path);
+  return isWritten && modifiedMsOf(file) >= modifiedMsOf(home);
+}
+
+const modifiedMsOf = (file: string): number => statOf(file)?.mtimeMs ?? 0;
+
 /** Whether the file of a release that was rolled back is only an earlier state of `newest`, because the release before it has gone on from there. */
 export function isSuperseded(release: string, path: string, next: string): boolean {
   const [own, newest] = [statOf(join(release, path)), realOf(join(next, path))];
   // No release has followed one whose deploy has failed.
   const wasFollowed = realOf(besideRelease('handover', release)) === realOf(join(siteOf(release), 'shared'));
   if (own === undefined || newest === null || !wasFollowed || !isLinkToShared(next, path)) return false;
-  return !isSqlite(newest) && own.mtimeMs <= (statOf(newest)?.mtimeMs ?? 0);
+  return !isSqlite(newest) && own.mtimeMs <= modifiedMsOf(newest);
 }
 
 /** By a hard link if it can, because the new version may have the file open. */
