@@ -59,7 +59,7 @@ test('reports how much of a drain is left, and gives each node its share when 4 
 });
 
 test('the command that kills a node gets its response although the node is already stopping', async () => {
-  const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '4s'] });
+  const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '10m'] });
   const url = new URL('/echo', cluster.url).href.replace(/^http/, 'ws');
   for (let at = 0; at < 12; at += 1) {
     const socket = new WebSocket(url);
@@ -68,7 +68,11 @@ test('the command that kills a node gets its response although the node is alrea
   const restart = operate(cluster, 'restart', 'n2');
   await waitUntil(async () => !(await cluster.status()).ring.includes('n2'), { what: 'n2 to leave' });
   const kill = ['kill', 'n2', '--signal', 'TERM', '--run-dir', cluster.runDir];
-  expect((await runLimpet(kill, { timeoutMs: 25_000 })).code).not.toBeNull();
+  // The worker leaves in order, so there is no failover to report.
+  expect(await runLimpet(kill, { timeoutMs: 25_000 })).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('LIMPET_NODE_DOWN'),
+  });
   await restart;
   expect((await cluster.settled()).nodes.map(({ id, health }) => [id, health])).toEqual([
     ['n1', 'alive'],

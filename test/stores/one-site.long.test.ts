@@ -128,7 +128,7 @@ describe.skipIf(!hasProgram('redis-server'))('messages and jobs of several machi
 
   test('refuses --all-machines without Redis', async () => {
     const { code, stderr } = await runLimpet(['start', writeRelease('old'), ...all], { folder: temporaryFolder() });
-    expect(code).not.toBe(0);
+    expect(code).toBe(2);
     expect(stderr).toContain('give --store redis');
   });
 });
