@@ -170,10 +170,9 @@ describe('--node-requests', () => {
     await Promise.all([release(), deployed]);
   });
 
-  test("names the new version's refusals at the end of a deploy, if --errors allows them", async () => {
+  test("names the new version's refusals at the end of a deploy, and rolls nothing back for them", async () => {
     await reload({ queueTimeout: '100ms' });
-    const flags = ['--over', '10s', '--keep-old', '1s', '--name', 'full', '--errors', '100'];
-    const deployed = operate(cluster, 'deploy', app, ...flags);
+    const deployed = operate(cluster, 'deploy', app, '--over', '10s', '--keep-old', '1s', '--name', 'full');
     await waitUntil(async () => {
       user = new Client(cluster.url);
       node = (await user.get('/')).body;

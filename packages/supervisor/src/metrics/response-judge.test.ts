@@ -324,52 +324,6 @@ test('takes no clump for an outage because one of two balancers has reported not
   expect(withoutBursts(history, 60_000)).toEqual(history);
 });
 
-describe("the refusals of a version's queues", () => {
-  /** Twenty requests come each second. v2 is ready after 120 s, and `refusedAt` says how many each version refuses in a second. */
-  function failureAt(
-    lastSecond: number,
-    refusedAt: (name: string, second: number) => number,
-    version: Version = byDefault,
-    replaced: string | null = 'v1',
-  ): string | null {
-    const totals = new Map<string, typeof noTraffic>();
-    const requestsOf = (name: string) => totals.get(name) ?? noTraffic;
-    const options = { readyPath: null, readyTimeoutMs: 60_000, watch: false };
-    const judge = new ResponseJudge({ responsesOf: () => noTraffic, requestsOf }, options, () => {});
-    const next = { slot: { id: 'n3', version: { name: 'v2' } }, incarnation: 1, readyAt: 120_000 };
-    for (let second = 1; second <= lastSecond; second += 1) {
-      for (const name of second > 120 ? ['v1', 'v2'] : ['v1']) {
-        const [{ requests, queueRefusals }, refused] = [requestsOf(name), refusedAt(name, second)];
-        totals.set(name, { ...noTraffic, requests: requests + 20 - refused, queueRefusals: queueRefusals + refused });
-      }
-      judge.sample(second > 120 ? [old, next] : [old], 1_000 * second);
-    }
-    return failureOf(judge, version, replaced);
-  }
-  const ofNew = (refused: number) => (name: string) => (name === 'v2' ? refused : 0);
-
-  test('fail a deploy if they are most of its requests, with the way to overrule that', () => {
-    expect(failureAt(140, ofNew(10))).toBeNull();
-    expect(failureAt(140, ofNew(11))).toMatch(/refused 110 of its last 200 requests, and none for v1 .* --errors 100$/);
-  });
-
-  test('may be as many as --errors allows, and fail no canary', () => {
-    const failsWith = (errorsMax: number | null) => failureAt(140, ofNew(15), { name: 'v2', errorsMax }) !== null;
-    expect([1, 70, 75, 100, null].map(failsWith)).toEqual([true, true, false, false, false]);
-    expect(failureAt(140, ofNew(20), byDefault, null)).toBeNull();
-  });
-
-  test('do not count in its first moment', () => {
-    expect(failureAt(124, (name, second) => (second < 124 ? ofNew(20)(name) : 0))).toBeNull();
-  });
-
-  test('do not count if the old version has refused one since a minute before the deploy, however long that takes', () => {
-    const failsAfter = (oldSecond: number) =>
-      failureAt(400, (name, second) => (name === 'v2' ? 20 : Number(second === oldSecond))) !== null;
-    expect([59, 61, 200].map(failsAfter)).toEqual([true, false, false]);
-  });
-});
-
 describe('a site whose errors come in clumps, as when a dashboard refreshes its failing tiles', () => {
   /** How many deploys are rolled back, of one for each second between two clumps. Twenty other requests come each second. */
   function countRollbacks(everySeconds: number, clump: number, newErrors: number): number {

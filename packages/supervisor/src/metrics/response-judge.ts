@@ -14,7 +14,7 @@ import {
   usualOf,
   withoutBursts,
 } from './response-history.ts';
-import type { NodeTraffic, TrafficTotals } from './traffic.ts';
+import type { TrafficTotals } from './traffic.ts';
 
 /** Balancers report every second, so a new worker's first responses are known after this time. */
 export const firstReportMs = 2_200;
@@ -28,17 +28,13 @@ const longWatchMs = longFirstMomentMs + 6_000;
 const quietErrorsMin = 5;
 /** A new worker is failing if its share of errors exceeds twice that of the older ones by this much. */
 const excessShare = 0.05;
-/** A version may fail if its queues refuse more than this share of its requests. */
-const refusedPercentMax = 50;
-/** A refusal of the old version shows an overload, unless it came more than this long before the new one was ready. */
-const overloadMs = 60_000;
 
 const readyPathRemedy = 'With --ready-path <path>, a worker gets users only when that path responds without an error';
 
 type JudgeOptions = Pick<Config, 'readyPath' | 'readyTimeoutMs' | 'watch'>;
 
 interface JudgedFigures extends Pick<TrafficTotals, 'responsesOf'> {
-  requestsOf(version: string): VersionRequests & Pick<NodeTraffic, 'queueRefusals'>;
+  requestsOf(version: string): VersionRequests;
 }
 
 interface JudgedWorker {
@@ -78,14 +74,6 @@ interface VersionRecord {
   /** The responses that show what is usual for it, however old. */
   history: readonly ResponseSample[];
   samples: readonly ResponseSample[];
-  readonly queues: QueueRecord;
-}
-
-/** The requests of a version together with those that its queues have refused. Here only the refused ones count as errors. */
-interface QueueRecord {
-  counted: ResponseCounts;
-  samples: readonly ResponseSample[];
-  refusedAtMs: number;
 }
 
 /**
@@ -127,15 +115,10 @@ export class ResponseJudge {
     this.#samples = keepRecent([...this.#samples, ...fresh.map(({ sample }) => sample)], nowMs);
     for (const { worker, record, sample } of fresh) if (!record.hasServed) this.#judgeWorker(worker, record, sample);
     for (const [name, record] of this.#versions) {
-      const counted = this.#figures.requestsOf(name);
-      const added = takeSample(record, counted, readyAtOf(record), nowMs);
+      const added = takeSample(record, this.#figures.requestsOf(name), readyAtOf(record), nowMs);
       record.later = sumOf([record.later, ...added.filter((sample) => !isOfFirstMoment(record, sample))]);
       if (added.length > 0) record.history = trimHistory([...record.history, ...added]);
       record.samples = keepRecent([...record.samples, ...added], nowMs);
-      const { queues } = record;
-      const asked = { requests: counted.requests + counted.queueRefusals, errors: counted.queueRefusals };
-      if (asked.errors > queues.counted.errors) queues.refusedAtMs = nowMs;
-      queues.samples = keepRecent([...queues.samples, ...takeSample(queues, asked, readyAtOf(record), nowMs)], nowMs);
     }
   }
 
@@ -147,7 +130,6 @@ export class ResponseJudge {
       later: noResponses,
       history: [],
       samples: [],
-      queues: { counted: noResponses, samples: [], refusedAtMs: Number.NEGATIVE_INFINITY },
     };
     this.#versions.set(version, record);
     return record;
@@ -199,7 +181,7 @@ export class ResponseJudge {
 
   /** `replaced`: the version that its deploy replaces; null for a canary. */
   verdictOf(version: JudgedVersion, replaced: string | null, checkpoint: Checkpoint): VersionVerdict {
-    const highShare = this.#findHighShare(version, replaced) ?? this.#findRefusals(version, replaced);
+    const highShare = this.#findHighShare(version, replaced);
     if (highShare !== null) return { kind: 'fail', why: ownReason(highShare) };
     if (checkpoint === 'serving') return { kind: 'pass' };
     const totalFailure = this.#findTotalFailure(version);
@@ -219,19 +201,6 @@ export class ResponseJudge {
       failedPercentOf({ requests, errors: errors - explainedErrors(usual, requests) }) > errorsMax;
     const failed = suspect.find((counts) => counts !== null && isTooMany(counts));
     return failed ? `${failed.errors} of its last ${failed.requests} requests failed, more than ${errorsMax} %` : null;
-  }
-
-  /**
-   * Says so if the version's queues refuse most of its requests, as when a route that hangs takes all places. An overload pauses while two
-   * versions share the users, however long that takes, so the old version's refusals count from before the deploy.
-   */
-  #findRefusals({ name, errorsMax }: JudgedVersion, replaced: string | null): string | null {
-    const [record, old] = [this.#versions.get(name), replaced === null ? undefined : this.#versions.get(replaced)];
-    if (errorsMax === null || record === undefined || old === undefined) return null;
-    if (old.queues.refusedAtMs > readyAtOf(record) - overloadMs) return null;
-    const recent = sumOf(record.queues.samples.filter((sample) => !isOfFirstMoment(record, sample)));
-    if (recent.errors < requestsMin || failedPercentOf(recent) <= Math.max(refusedPercentMax, errorsMax)) return null;
-    return `--node-requests has refused ${recent.errors} of its last ${recent.requests} requests, and none for ${replaced} in the minute before. One of its routes may hang. If a crowd has just arrived instead, deploy with --errors 100`;
   }
 
   /**

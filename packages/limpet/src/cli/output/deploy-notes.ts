@@ -39,13 +39,13 @@ export function describeFailures(status: NotedStatus, name: string, old: Replace
   ];
 }
 
-/** Refusals that have caused no rollback may still come from a route that hangs, and takes more and more places. */
+/** Refusals roll nothing back, although one route that hangs can take all places, so that the whole site gets 503. */
 export function describeRefusals(status: NotedStatus, made: NotedVersion, old: ReplacedVersion): readonly string[] {
   if (made.refused === undefined) return [];
   const counts = `--node-requests has refused ${count(made.refused, 'request')} for ${made.name} with status 503, and had refused ${old.refused ?? 0} for ${old.name}`;
   if (status.versions[0]?.name !== made.name) return [counts];
   return [
-    `${counts}. Unless the site is overloaded, a slow or hanging route of ${made.name} may take all places. To go back, ${describeWayBack(status, old)}`,
+    `${counts}. Refusals roll nothing back. Unless the site is overloaded, a slow or hanging route of ${made.name} may take all places. To go back, ${describeWayBack(status, old)}`,
   ];
 }
 

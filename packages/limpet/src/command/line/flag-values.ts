@@ -75,7 +75,7 @@ export const versionFlags: readonly CommandFlag[] = [
   flag('--name <name>', 'Name of the version, which the app finds in LIMPET_APP_VERSION. Default: v2, v3, …'),
   flag(
     '--errors <percent>',
-    'Rolls the version back if more than this share of its requests fail within ten seconds, out of at least twenty. On a quiet site, five failures during a deploy can be enough. Without this flag, a canary has no limit, and a deploy allows 5 % more than the old version fails. Above 50, it also raises the share that --node-requests may refuse.',
+    'Rolls the version back if more than this share of its requests fail within ten seconds, out of at least twenty. On a quiet site, five failures during a deploy can be enough. Without this flag, a canary has no limit, and a deploy allows 5 % more than the old version fails.',
   ),
 ];
 
