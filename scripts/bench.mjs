@@ -21,7 +21,8 @@ const parts = {
   write: benchWrite,
   sizes: benchSizes,
   express: benchExpress,
-  // It imports the helpers of the tests, which are TypeScript.
+  // These two import the helpers of the tests, which are TypeScript.
+  upgrade: async () => (await tsImport('./bench/upgrade.mjs', import.meta.url)).benchUpgrade(),
   survival: async () => (await tsImport('./bench/survival/survival.mjs', import.meta.url)).benchSurvival(),
   'after-kill': benchAfterKill,
   deploy: benchDeploy,

@@ -14,16 +14,22 @@ const commandMs = 10 * 60_000;
 /** Debian 13. Its host has Debian's own Node, which cannot change its user. */
 export const debian13 = 'trixie';
 
+interface HostLoad {
+  readonly requests: number;
+  readonly failures: readonly string[];
+  readonly slowestMs: number;
+}
+
 /** A booted Debian without a network. `/srv/shop` has the README's app and this Limpet's tarball, `/srv/former.tgz` is the former release. */
 export class TestHost {
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-host-'));
   #powerOff: () => Promise<unknown> = async () => {};
 
   /** Without a `suite`, the host has this machine's Debian and Node. */
-  async boot(suite = process.env.LIMPET_HOST_SUITE ?? ''): Promise<void> {
+  async boot(suite = process.env.LIMPET_HOST_SUITE ?? '', files = inject('hostFiles')): Promise<void> {
     const folder = this.#folder;
     await runOnMachine('"$1" create . "$2"', folder, hostScript, await imageOf(suite));
-    await runOnMachine('cp -r "$1/." root', folder, inject('hostFiles'));
+    await runOnMachine('cp -r "$1/." root', folder, files);
     // Debian's npm can take tarballs from that cache, but not the lists of versions. It still runs `npx`, and the builds of a push.
     const addNpm =
       'cp -aL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$1/npm" && ln -s ../npm/bin/npm-cli.js "$1/bin/npm"';
@@ -108,8 +114,8 @@ export class TestHost {
     return this.until('[[ $(systemctl is-system-running) =~ running|degraded ]]');
   }
 
-  /** Sends 100 requests a second to `url` while `act` runs, and expects that all succeed, and that each session goes on. */
-  async underLoad(url: string, act: () => Promise<unknown>): Promise<void> {
+  /** Sends 100 requests a second to `url` while `act` runs. A request also fails if its session has not gone on. */
+  async measureLoad(url: string, act: () => Promise<unknown>): Promise<HostLoad> {
     const load = this.run(`NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt node /srv/load.mjs ${url} /run/load`);
     // Its failure is reported below, unless `act` fails first.
     load.catch(() => {});
@@ -119,7 +125,12 @@ export class TestHost {
     } finally {
       await this.run('rm -f /run/load');
     }
-    const { requests, failures, slowestMs } = JSON.parse(await load);
+    return JSON.parse(await load);
+  }
+
+  /** The same, and expects that no request fails. */
+  async underLoad(url: string, act: () => Promise<unknown>): Promise<void> {
+    const { requests, failures, slowestMs } = await this.measureLoad(url, act);
     process.stdout.write(
       `${requests} requests to ${url}, ${failures.length} failed, the slowest took ${slowestMs} ms\n`,
     );

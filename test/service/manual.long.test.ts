@@ -41,7 +41,8 @@ const [reload = '', changeFlag = ''] = blocksOf('Change the configuration');
 const [acceptPushes = '', firstPush = ''] = blocksOf('From a git push to a deploy');
 const [testPushes = ''] = blocksOf('Test each push');
 const [rollBack = ''] = blocksOf('Take a push back');
-const [restart = ''] = blocksOf('Upgrade Limpet or Node');
+const [upgrade = ''] = blocksOf('Upgrade Limpet or Node');
+const [restart = ''] = blocksOf('When a restart is needed');
 const [replaceUnit = ''] = blocksOf('Replace a copied systemd unit');
 
 const trustCertificate = (host: TestHost, file: string): Promise<string> =>
@@ -195,6 +196,10 @@ describe('a new machine with Caddy', () => {
     expect(await visit(host)).toBe('third 7');
   });
 
+  test('is upgraded under load', async () => {
+    await host.underLoad(site, () => host.run(upgrade));
+  });
+
   test('installs a release of another contract, and serves it after a restart', async () => {
     const raise = 'sed -i -E \'s/contract: [0-9]+/contract: 99/; s/\\"contract\\": [0-9]+/\\"contract\\": 99/\'';
     await inWork(
@@ -203,6 +208,7 @@ describe('a new machine with Caddy', () => {
     await commit('fourth');
     expect(await push()).toContain('is served from the next start on');
     expect(await visit(host)).toBe('third 8');
+    expect((await host.attempt(upgrade)).stderr).toMatch(/cannot work with.*systemctl\s+restart/s);
     await host.underLoad(site, () => host.run(restart));
     expect(await visit(host)).toBe('fourth 9');
     await host.run('cd /\nlimpet status');

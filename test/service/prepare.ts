@@ -10,7 +10,8 @@ import { readmeApp } from '../support/docs/readme-app.ts';
 /* What all hosts have in common. It is made once for a run, or once for all runs if it does not depend on the source. */
 
 export const hostScript = join(repositoryRoot, 'scripts/checks/test-host.sh');
-export const tarballName = `limpet-${JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version}.tgz`;
+export const version: string = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version;
+export const tarballName = `limpet-${version}.tgz`;
 /** What shop.mjs and chat.mjs need besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
 export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
 /** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
@@ -29,6 +30,7 @@ const earlierReleases = {
   '0.7.0': '3ba5b254',
   '0.8.0': '0ed69b3b',
   '0.9.0': 'eecf9c2f',
+  '0.10.0': 'f2c3ccb0',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */
@@ -64,7 +66,7 @@ const buildRelease = (folder: string, commit: string): Promise<string> =>
   );
 
 /** Writes the files that each host gets into `folder/files`. */
-async function writeFiles(folder: string): Promise<string> {
+export async function writeFiles(folder: string): Promise<string> {
   const files = join(folder, 'files');
   const srv = join(files, 'srv');
   for (const path of ['srv/shop', 'etc', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { errorTable } from '@limpet/core';
 import { environmentOf, flagOf, namesOf, optionNames, options } from '../../packages/config/src/options/options.ts';
-import { commands, exitCodeOf, knownFlags } from '../../packages/limpet/src/cli/cli.ts';
+import { commands, exitCodeOf } from '../../packages/limpet/src/cli/cli.ts';
+import { knownFlags } from '../../packages/limpet/src/command/line/command.ts';
 import { formatSamples, metrics, typeOf } from '../../packages/supervisor/src/cluster/admin/prometheus.ts';
 import { routes } from '../../packages/supervisor/src/cluster/admin/routes.ts';
 import { everything } from '../support/metrics-table.ts';

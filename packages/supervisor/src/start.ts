@@ -19,7 +19,7 @@ import { reportInstanceZero } from './cluster/restart-advice.ts';
 import { RunDirectoryGuard } from './cluster/run-directory-guard.ts';
 import { describeCluster, type Status, snapshotOf } from './cluster/status.ts';
 import { abandonCluster, abortCluster, stopCluster } from './cluster/stop.ts';
-import { applyTakeover, meetOrphans } from './cluster/takeover.ts';
+import { applyTakeover, meetOrphans } from './cluster/takeover/takeover.ts';
 import { TimelineRecorder } from './cluster/timeline.ts';
 import { readEveryMs } from './metrics/rates.ts';
 import { operationTickMs } from './rules/operations/machine.ts';

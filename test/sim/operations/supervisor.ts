@@ -50,7 +50,7 @@ export class OperationsSupervisor {
     world.scheduler.every(operationTickMs, this.thread, () => this.step({ kind: 'tick' }));
   }
 
-  /** As in cluster/takeover.ts. */
+  /** As in cluster/takeover/takeover.ts. */
   #takeOver(): void {
     const world = this.#world;
     const { view } = world.disk;

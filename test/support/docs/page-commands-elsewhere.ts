@@ -20,6 +20,7 @@ const serverSteps = [
   'nginx -t && systemctl reload nginx',
   'curl -i -b ~/cookies -c ~/cookies https://shop.example/',
   'systemctl restart shop',
+  'limpet upgrade',
   'journalctl -u shop -p warning',
   'apt-get install -y prometheus',
   'cp node_modules/limpet/docs/alerts/limpet.yml /etc/prometheus/',

@@ -1,12 +1,10 @@
 import { existsSync } from 'node:fs';
-import type { OptionReader } from '@limpet/config';
-import { flagOf, namesOf, options } from '@limpet/config';
 import { type ErrorCode, LimpetError } from '@limpet/core';
 import { ownInstallation } from '../command/app/installation.ts';
 import { findSecondTest, openTestRunner } from '../command/deploy-test/test-runner.ts';
-import { type FlagKind, parseArguments } from '../command/line/arguments.ts';
+import { parseArguments } from '../command/line/arguments.ts';
 import type { Command, ExitCode, Invocation } from '../command/line/command.ts';
-import { clientOptions, connect, usageError } from '../command/line/command.ts';
+import { clientOptions, connect, knownFlags, usageError } from '../command/line/command.ts';
 import { type CommandGroups, formatCommandHelp, formatHelp } from '../command/line/help.ts';
 import { adviseCommand, adviseWord } from '../command/line/other-spellings.ts';
 import { formatError, openScreen, printableLines, type Screen } from '../command/terminal/screen.ts';
@@ -14,6 +12,7 @@ import { count } from '../command/terminal/units.ts';
 import { findAppTarget, findCheckTarget, findClusterTarget, type Target } from '../service/find-target.ts';
 import { becomeUser } from '../service/machine.ts';
 import { runAsUser } from '../service/run-as-user.ts';
+import { stepFlag } from '../service/upgrade-service.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -34,10 +33,11 @@ import { start } from './commands/start.ts';
 import { dashboard, status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
+import { upgrade } from './commands/upgrade.ts';
 import { assertPlatform } from './start/plan-start.ts';
 
 export const commandGroups: CommandGroups = {
-  'Run an app': [start, stop, restart, reload, check, service],
+  'Run an app': [start, stop, restart, reload, upgrade, check, service],
   'Deploy a version': [deploy, rollback, canary, receive],
   'See what happens': [status, top, dashboard, logs, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],
@@ -121,6 +121,8 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
 }
 
 async function findTarget(command: Command, call: Invocation): Promise<Target> {
+  // It needs root's rights, and finds its service itself.
+  if (command === upgrade && !call.flags.has(stepFlag)) return { kind: 'here', call };
   if (command.options === clientOptions) return await findClusterTarget(call);
   if (command === check) return findCheckTarget(call);
   return [start, drill, compare, receive].includes(command) ? findAppTarget(call) : { kind: 'here', call };
@@ -176,20 +178,6 @@ function findCommand(name: string): Command {
   const known = commands.map((one) => one.name);
   throw usageError(`unknown ${what} ${name}${adviseCommand(name, known, existsSync(name))}`);
 }
-
-export function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
-  return new Map<string, FlagKind>([
-    ['--help', 'switch'],
-    ['-h', 'switch'],
-    ...command.flags.map(({ flag, kind }) => [flag, kind] as const),
-    ...command.options.flatMap((name) =>
-      namesOf(name).map((one) => [flagOf(one), kindOf(options[name].reader)] as const),
-    ),
-  ]);
-}
-
-const kindOf = ({ isSwitch, isVerbatim, repeatable }: OptionReader<unknown>): FlagKind =>
-  isSwitch ? 'toggle' : isVerbatim ? 'verbatim' : repeatable ? 'values' : 'value';
 
 function report(error: unknown, asJson: boolean, screen: Screen): ExitCode {
   if (!(error instanceof LimpetError)) {

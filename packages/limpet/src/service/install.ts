@@ -268,7 +268,7 @@ function assertCanRun(plan: ServicePlan, account: Account): void {
 function assertCanTest(plan: ServicePlan, account: Account): void {
   if (runLimpet(plan, account, ['deploy', '--help']).output.includes('--test')) return;
   throw serviceError(
-    `the Limpet in ${presentFolderOf(plan)} is too old for --test: first upgrade it and restart the service, as in Limpet's docs/upgrades.md`,
+    `the Limpet in ${presentFolderOf(plan)} is too old for --test: first upgrade it, as in Limpet's docs/upgrades.md`,
   );
 }
 

@@ -20,7 +20,8 @@ export class Units {
   }
 
   #show(property: string): string {
-    return runProgram(['systemctl', 'show', '--value', '-p', property, this.service]);
+    // In a session of its own, which a Ctrl-C does not reach.
+    return runProgram(['setsid', 'systemctl', 'show', '--value', '-p', property, this.service]);
   }
 
   get isActive(): boolean {
@@ -30,6 +31,28 @@ export class Units {
   /** Also while systemd tries again and again to start it. */
   get isWanted(): boolean {
     return !/^(?:inactive|failed)$/.test(this.#show('ActiveState'));
+  }
+
+  /** Its supervisor runs, and has not yet said that the cluster serves. */
+  get isStarting(): boolean {
+    return this.#show('SubState').startsWith('start');
+  }
+
+  /** The id of its last start. */
+  get invocation(): string {
+    return this.#show('InvocationID');
+  }
+
+  /** Of the supervisor. Null if none runs. */
+  get mainPid(): number | null {
+    return Number(this.#show('MainPID')) || null;
+  }
+
+  /** The Node and the Limpet with which it starts. Null if the owner has given it a command of another form. */
+  get program(): { readonly node: string; readonly command: string } | null {
+    const pattern = /^\{ path=(.+?) ; argv\[\]=\1 (?:-\S+ )*(\/.*?\/limpet\.js) start /;
+    const [, node, command] = pattern.exec(this.#show('ExecStart')) ?? [];
+    return node === undefined || command === undefined ? null : { node, command };
   }
 
   /** The program file of the supervisor. It ends with " (deleted)" after an upgrade of Node. Null if none runs. */
@@ -76,11 +99,16 @@ export class Units {
   /** Returns null when the service serves, or else what the journal says about the attempt. */
   start(): string | null {
     this.isTouched = true;
-    const since = `--since=@${(Date.now() / 1_000).toFixed(3)}`;
+    const sinceMs = Date.now();
     // Without a pause, `start` would share the fate of an attempt that systemd has begun before the repair.
     const verb = this.#isPaused ? 'start' : 'restart';
     this.#openGate();
-    if (tryProgram(['systemctl', verb, this.service]).isOk) return null;
+    return tryProgram(['systemctl', verb, this.service]).isOk ? null : this.readJournal(sinceMs);
+  }
+
+  /** The last different lines about both units. */
+  readJournal(sinceMs: number): string {
+    const since = `--since=@${(sinceMs / 1_000).toFixed(3)}`;
     tryProgram(['journalctl', '--sync']);
     const { output } = tryProgram([
       'journalctl',

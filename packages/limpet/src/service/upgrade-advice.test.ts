@@ -1,12 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { adviseUpgrade } from './upgrade-advice.ts';
 
-const old = { limpet: '0.9.0', node: '22.9.0' };
+const old = { limpet: '1.9.0', node: '22.9.0' };
 const [newLimpet, newNode] = [
-  { ...old, limpet: '0.10.0' },
+  { ...old, limpet: '1.10.0' },
   { ...old, node: '22.10.0' },
 ];
-const shop = { name: 'shop', folder: '/srv/shop', hasReleases: false, limpet: old.limpet, hasOtherNode: false };
+const shop = {
+  name: 'shop',
+  folder: '/srv/shop',
+  hasReleases: false,
+  limpet: old.limpet,
+  hasOtherNode: false,
+  launcher: old.limpet,
+};
 
 describe('the advice for a cluster that is no service', () => {
   test('is to stop and start it, and names what differs', () => {
@@ -15,7 +22,7 @@ describe('the advice for a cluster that is no service', () => {
       `the cluster runs Node 22.9.0, and this command runs Node 22.10.0${remedy}`,
     );
     expect(adviseUpgrade({ running: newNode, command: newLimpet })).toBe(
-      `the cluster runs Limpet 0.9.0 and Node 22.10.0, and this command runs Limpet 0.10.0 and Node 22.9.0${remedy}`,
+      `the cluster runs Limpet 1.9.0 and Node 22.10.0, and this command runs Limpet 1.10.0 and Node 22.9.0${remedy}`,
     );
   });
 
@@ -26,26 +33,42 @@ describe('the advice for a cluster that is no service', () => {
 });
 
 describe('the advice for a service', () => {
-  test.each([false, true])('is a restart if its next start would run the new Limpet, with git: %s', (hasReleases) => {
+  test.each([false, true])('is an upgrade if its next start would run the new Limpet, with git: %s', (hasReleases) => {
     const service = { ...shop, hasReleases, limpet: newLimpet.limpet };
     for (const command of [old, newLimpet])
       expect(adviseUpgrade({ running: old, command, service })).toBe(
-        'shop still runs Limpet 0.9.0. To change to Limpet 0.10.0, run: systemctl restart shop',
+        'shop still runs Limpet 1.9.0. To change to Limpet 1.10.0, run: limpet upgrade',
       );
   });
 
   test.each([
-    [false, 'Install the new tarball in /srv/shop, and then run: systemctl restart shop'],
-    [true, 'commit and push that, and then run: systemctl restart shop'],
+    [false, 'Install the new tarball in /srv/shop, and then run: limpet upgrade'],
+    [true, 'commit and push that, and then run: limpet upgrade'],
   ])('says how to bring a Limpet that only the command has, with git: %s', (hasReleases, step) => {
     const advice = adviseUpgrade({ running: old, command: newLimpet, service: { ...shop, hasReleases } });
-    expect(advice).toContain('shop runs Limpet 0.9.0, and this command is 0.10.0');
+    expect(advice).toContain('shop runs Limpet 1.9.0, and this command is 1.10.0');
     expect(advice).toContain(step);
   });
 
-  test('is a restart if its Node was replaced, and an install if the new Node is another file', () => {
+  test("first renews the machine's command if that has no upgrade", () => {
+    const service = { ...shop, limpet: '1.0.0', launcher: '0.10.0' };
+    expect(
+      adviseUpgrade({ running: { ...old, limpet: '0.10.0' }, command: { ...old, limpet: '1.0.0' }, service }),
+    ).toMatch(
+      /which is 0\.10\.0: with the new tarball installed in \/srv\/shop, run npx limpet service install there\. Then run: limpet upgrade$/,
+    );
+  });
+
+  test('is a restart if its next start would run a Limpet that has no upgrade', () => {
+    const running = { ...old, limpet: '0.9.0' };
+    expect(adviseUpgrade({ running, command: running, service: { ...shop, limpet: '0.10.0' } })).toMatch(
+      /run: systemctl restart shop$/,
+    );
+  });
+
+  test('is an upgrade if its Node was replaced, and an install if the new Node is another file', () => {
     const facts = { running: old, command: newNode };
-    expect(adviseUpgrade({ ...facts, service: shop })).toMatch(/Node 22\.10\.0, run: systemctl restart shop$/);
+    expect(adviseUpgrade({ ...facts, service: shop })).toMatch(/Node 22\.10\.0, run: limpet upgrade$/);
     expect(adviseUpgrade({ ...facts, service: { ...shop, hasOtherNode: true } })).toMatch(
       /run in \/srv\/shop: npx limpet service install$/,
     );

@@ -1,17 +1,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { printable, release } from '@limpet/core';
+import { attempt, printable, release } from '@limpet/core';
+import type { RuntimeVersions } from '@limpet/supervisor';
 import { foldersFrom } from '../command/app/app-file.ts';
-import { readServices, type Service } from './installed-services.ts';
+import { type InstalledService, readServices, type Service } from './installed-services.ts';
 import { type Account, asUser, findNode, systemPath } from './machine.ts';
 
 /* A cluster keeps the Limpet and the Node with which it has started. This says which step of an upgrade is still missing. */
-
-export interface RuntimeVersions {
-  readonly limpet: string;
-  /** Null if it is not known. */
-  readonly node: string | null;
-}
 
 export interface UpgradeFacts {
   readonly running: RuntimeVersions;
@@ -22,13 +17,25 @@ export interface UpgradeFacts {
     readonly limpet: string;
     /** Its unit names another program file of Node than the one that runs the command. */
     readonly hasOtherNode: boolean;
+    /** The version that the machine's `limpet` command runs for it. Null if that is not known. */
+    readonly launcher: string | null;
   };
 }
 
 const isNewer = (one: string | null, other: string | null): boolean =>
   one !== null && other !== null && one.localeCompare(other, 'en', { numeric: true }) > 0;
 
-/** What a service lacks that no restart would bring. An older command needs no step, because the service's own Limpet does its work. */
+/** The first release that has `limpet upgrade`. */
+const firstWithUpgrade = '1.0.0';
+
+/** The command that puts a service on `limpet`. */
+function nameUpgrade({ name, folder, launcher }: NonNullable<UpgradeFacts['service']>, limpet: string): string {
+  if (isNewer(firstWithUpgrade, limpet)) return `run: systemctl restart ${name}`;
+  if (!isNewer(firstWithUpgrade, launcher)) return 'run: limpet upgrade';
+  return `renew the limpet command, which is ${launcher}: with the new tarball installed in ${folder}, run npx limpet service install there. Then run: limpet upgrade`;
+}
+
+/** What a service lacks that no upgrade or restart would bring. An older command needs no step, because the service's own Limpet does its work. */
 export function adviseInstall({ running, command, service }: UpgradeFacts): string | null {
   if (service === undefined) return null;
   const { name, folder } = service;
@@ -36,15 +43,15 @@ export function adviseInstall({ running, command, service }: UpgradeFacts): stri
     const step = service.hasReleases
       ? 'Its Limpet comes with each push: install the new tarball in your repository, commit and push that'
       : `Install the new tarball in ${folder}`;
-    return `${name} runs Limpet ${running.limpet}, and this command is ${command.limpet}. ${step}, and then run: systemctl restart ${name}`;
+    return `${name} runs Limpet ${running.limpet}, and this command is ${command.limpet}. ${step}, and then ${nameUpgrade({ ...service, launcher: null }, command.limpet)}`;
   }
   return service.hasOtherNode && isNewer(command.node, running.node)
     ? `${name} runs Node ${running.node}, and this command runs Node ${command.node}. To give the service this Node, run in ${folder}: npx limpet service install`
     : null;
 }
 
-/** What a full restart would change. */
-export function adviseFullRestart({ running, command, service }: UpgradeFacts): string | null {
+/** What an upgrade, or a stop and a start, would change. */
+function adviseNewProcesses({ running, command, service }: UpgradeFacts): string | null {
   const changes = [
     { what: 'Limpet', from: running.limpet, to: service?.limpet ?? command.limpet },
     { what: 'Node', from: running.node, to: service?.hasOtherNode ? null : command.node },
@@ -53,14 +60,19 @@ export function adviseFullRestart({ running, command, service }: UpgradeFacts): 
   const list = (side: 'from' | 'to'): string => changes.map((one) => `${one.what} ${one[side]}`).join(' and ');
   return service === undefined
     ? `the cluster runs ${list('from')}, and this command runs ${list('to')}. limpet restart does not change that: stop the cluster, and start it again (docs/upgrades.md)`
-    : `${service.name} still runs ${list('from')}. To change to ${list('to')}, run: systemctl restart ${service.name}`;
+    : `${service.name} still runs ${list('from')}. To change to ${list('to')}, ${nameUpgrade(service, service.limpet)}`;
 }
 
-export const adviseUpgrade = (facts: UpgradeFacts): string | null => adviseInstall(facts) ?? adviseFullRestart(facts);
+export const adviseUpgrade = (facts: UpgradeFacts): string | null => adviseInstall(facts) ?? adviseNewProcesses(facts);
 
 function versionOf(command: string): string {
   const manifests = foldersFrom(dirname(command)).map((folder) => join(folder, 'package.json'));
   return String(JSON.parse(readFileSync(manifests.find(existsSync) ?? '', 'utf8')).version);
+}
+
+function readVersions({ command, launcher }: InstalledService): { limpet: string; launcher: string | null } {
+  const [, file] = / -- '?(\/.*\/limpet\.js)'? "\$@"/.exec(launcher) ?? [];
+  return { limpet: versionOf(command), launcher: file === undefined ? null : attempt(() => versionOf(file), null) };
 }
 
 /** Returns the warning of `advise` for the cluster in `runDir`, or no line. Root reads a service's files as its `account`. */
@@ -77,13 +89,13 @@ export async function findUpgradeWarnings(
   const isKept = hasOtherNode && installed.user !== undefined && systemPath.split(':').includes(dirname(findNode()));
   const command = { limpet: release.version, node: isKept ? null : process.versions.node };
   try {
-    const facts = asUser(account, () => {
-      const running = findRunningVersions(runDir);
-      if (running === null || installed === undefined) return running && { running, command };
-      return { running, command, service: { ...installed, limpet: versionOf(installed.command), hasOtherNode } };
+    const [advice] = asUser(account, () => {
+      const service = installed && { ...installed, hasOtherNode, ...readVersions(installed) };
+      return findRunningVersions(runDir).flatMap(
+        (running) => advise({ running, command, ...(service && { service }) }) ?? [],
+      );
     });
-    const advice = facts && advise(facts);
-    return advice === null ? [] : [`warning: ${printable(advice)}`];
+    return advice === undefined ? [] : [`warning: ${printable(advice)}`];
   } catch {
     // A file that is missing, or closed to this user, must not fail the command for the sake of a warning.
     return [];

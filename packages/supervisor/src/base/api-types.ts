@@ -144,3 +144,14 @@ export interface Tight {
   /** Of one core. */
   readonly cpu: number;
 }
+
+/** How far `limpet upgrade` has come. */
+export interface UpgradeStatus {
+  /** Each as in `Limpet 1.0.0 on Node 24.16.0`. */
+  readonly from: string;
+  readonly to: string;
+  /** `requests`: the new balancers accept, and the old ones finish their requests. `trial`: the app of a single node is tried. */
+  readonly step: 'balancers' | 'requests' | 'trial' | 'workers' | 'done';
+  /** Why it has stopped at this step; absent if it has not. */
+  readonly failure?: string;
+}

@@ -172,7 +172,8 @@ export type ClusterEvent =
         | 'pause'
         | 'resume'
         | 'version'
-        | 'rebalance';
+        | 'rebalance'
+        | 'upgrade';
       /** Null if the event concerns all nodes. */
       readonly node: string | null;
       readonly message: string;

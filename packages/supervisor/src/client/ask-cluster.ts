@@ -15,13 +15,14 @@ import { defer, pollUntil } from '../base/waiting.ts';
 import type { Query, QueryBody, QueryResult } from '../cluster/queries.ts';
 import { findOrphans } from '../run-directory/find-orphans.ts';
 import { inUseError, isUsedElsewhere } from '../run-directory/lock.ts';
-import { namesOf } from '../run-directory/process-table.ts';
+import { namesOf, type RuntimeVersions, readTable } from '../run-directory/process-table.ts';
 import {
   assertCompatible,
   type ClusterFile,
   findRunDirectory,
   type RunDirectory,
   readClusterFile,
+  runtimeOf,
 } from '../run-directory/run-directory.ts';
 import { readStopMs } from '../settings/recorded-options.ts';
 
@@ -84,13 +85,14 @@ export async function askCluster<Q extends Query>(
   return answer as QueryResult<Q>;
 }
 
-/** The versions of Limpet and Node that the supervisor in `runDir` runs. Null if there is none. Older releases do not name their Node. */
-export function findRunningVersions(runDir: string): { readonly limpet: string; readonly node: string | null } | null {
-  const cluster = readClusterFile(findRunDirectory(runDir));
-  const { version } = Object(cluster?.release);
-  return cluster !== null && isSupervised(cluster) && typeof version === 'string'
-    ? { limpet: version, node: cluster.node }
-    : null;
+/** The versions of the processes that the supervisor in `runDir` has inherited, and then its own. Empty if there is no supervisor. */
+export function findRunningVersions(runDir: string): readonly RuntimeVersions[] {
+  const run = findRunDirectory(runDir);
+  const cluster = readClusterFile(run);
+  if (cluster === null || !isSupervised(cluster)) return [];
+  return [...readTable(run.processes).living.map(({ runtime }) => runtime), runtimeOf(cluster)].flatMap(
+    (one) => one ?? [],
+  );
 }
 
 /** The error for a missing supervisor. It names the processes that still run. */

@@ -1,8 +1,9 @@
 import { type Config, hasSessionLog } from '@limpet/config';
 import { release } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
+import type { UpgradeStatus } from '../base/api-types.ts';
 import type { Desired, DesiredState } from '../base/desired-state.ts';
-import type { OptionDifference } from '../base/events.ts';
+import type { OptionDifference, Reason } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
@@ -63,6 +64,8 @@ export interface PreparedCluster {
   readonly inheritance: { readonly orphans: OrphanedCluster; readonly differences: readonly OptionDifference[] } | null;
 }
 
+export type UpgradeState = Omit<UpgradeStatus, 'failure'> & { readonly failure?: Reason };
+
 /** What the caller of a start has given, and holds for the whole run. */
 export interface ClusterOwner {
   readonly lock: Lock;
@@ -118,6 +121,8 @@ export interface ClusterContext
   guard: RunDirectoryGuard | null;
   /** Set while `limpet deploy --test` tests a version. */
   test: ClusterUnderTest | null;
+  /** The last `limpet upgrade` since this supervisor began. */
+  upgrade: UpgradeState | null;
   /** The options in effect, with a digest of the app's file by which a reload detects a change. */
   inEffect: RecordedOptions;
   /** The app's variables as the last deploy, canary or restart has read them. */
@@ -205,6 +210,7 @@ export function createContext(
     admin: null,
     guard: null,
     test: null,
+    upgrade: null,
     inEffect: recordOptions(options, keys),
     triedEnvironment: options.app?.env,
     reloading: null,

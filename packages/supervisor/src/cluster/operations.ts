@@ -268,7 +268,21 @@ function forgetVariables(cluster: ClusterContext, removed: string): void {
 /** Restarts a node, or with `null` all, from the release to which the app's link points now. `drainMs` replaces `--drain-time`. */
 export function restartNodes(cluster: ClusterContext, node: string | null, drainMs: number | null = null): void {
   const { app } = cluster.options;
-  const folder = node === null && app !== null ? resolveLink(app, cluster.desired.main) : undefined;
+  restartFrom(
+    cluster,
+    node === null && app !== null ? resolveLink(app, cluster.desired.main) : undefined,
+    node,
+    drainMs,
+  );
+}
+
+/** The same from the release in `folder`. Without one, each node keeps its release. */
+export function restartFrom(
+  cluster: ClusterContext,
+  folder: string | undefined,
+  node: string | null,
+  drainMs: number | null,
+): void {
   const versions = cluster.desired.now.versions.filter(({ nodes }) => nodes.some((id) => node === null || id === node));
   cluster.environment.variables.thaw(versions, () =>
     cluster.operations.step({ kind: 'restart', node, drainMs, folder }),

@@ -23,6 +23,7 @@ import {
   openSocketsFolder,
   type RunDirectory,
   readClusterFile,
+  runtimeOf,
 } from '../run-directory/run-directory.ts';
 import { ViewHistory } from '../run-directory/view-history.ts';
 import { CurrentLog } from '../session-log/current-log.ts';
@@ -30,7 +31,7 @@ import { loadSessions } from '../session-log/load.ts';
 import { readCurrent, readLogFolder, startsWithLogs } from '../session-log/log-folder.ts';
 import { readDesiredState } from '../settings/desired-state-file.ts';
 import { loadKeys } from '../settings/keys.ts';
-import { compareOptions, recordOptions } from '../settings/recorded-options.ts';
+import { compareOptions, type InheritedOptions, recordOptions } from '../settings/recorded-options.ts';
 import { planStart } from '../settings/releases.ts';
 import type { PreparedCluster } from './context.ts';
 
@@ -121,31 +122,39 @@ async function prepareNew(
   }
 }
 
+/** The options with which a supervisor goes on in a running cluster. Throws the LimpetError of a takeover that they do not allow. Changes nothing. */
+export function inheritOptions(given: Config, run: RunDirectory): InheritedOptions {
+  const dir = run.path;
+  // Newly generated keys would not match those of the running processes.
+  if (given.secretFile === null && !existsSync(run.keys)) throw new LimpetError('LIMPET_OTHER_KEYS', { dir });
+  const inherited = compareOptions(run.options, dir, given, loadKeys(given.secretFile, run.keys));
+  const { options } = inherited;
+  checkTls(options);
+  if ((options.app === null) !== (options.nodes === 0)) throw new LimpetError('LIMPET_OTHER_KIND', { dir });
+  return inherited;
+}
+
 async function prepareTakeover(
   given: Config,
   run: RunDirectory,
-  orphans: OrphanedCluster,
+  found: OrphanedCluster,
   passed: readonly BoundPort[],
   emit: Emit,
 ): Promise<PreparedCluster> {
-  const dir = run.path;
+  const former = readClusterFile(run);
+  const runtime = runtimeOf(former);
+  const orphans = { ...found, living: found.living.map((entry) => ({ ...(runtime && { runtime }), ...entry })) };
   const { sockets } = orphans;
-  const cannotTakeOver = () => new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(orphans.living) });
+  const cannotTakeOver = () => new LimpetError('LIMPET_ORPHANS', { dir: run.path, names: namesOf(orphans.living) });
   assertCompatible(run, orphans.release);
   // Without /proc, the death of a process that is not a child cannot be detected.
   if (!platform.hasProc || sockets === null) throw cannotTakeOver();
-  // Newly generated keys would not match those of the running processes.
-  if (given.secretFile === null && !existsSync(run.keys)) throw new LimpetError('LIMPET_OTHER_KEYS', { dir });
-  const givenKeys = loadKeys(given.secretFile, run.keys);
-  const { options: running, keys, differences, recorded } = compareOptions(run.options, dir, given, givenKeys);
-  checkTls(running);
-  if ((running.app === null) !== (running.nodes === 0)) throw new LimpetError('LIMPET_OTHER_KIND', { dir });
+  const { options: running, keys, differences, recorded } = inheritOptions(given, run);
   const stored = readDesiredState(run.desiredState) ?? initialDesiredState(running.nodes, null);
   // The last `limpet scale` holds, not what the cluster was started with.
   const options = { ...running, nodes: stored.versions[0].nodes.length };
   const history = openViews(run, emit);
   const term = reserveTerm(run, history, 0);
-  const former = readClusterFile(run);
   const path = orphans.sessionLog ?? readCurrent(run);
   if (path === null && hasSessionLog(options)) throw cannotTakeOver();
   const folder = path === null ? null : readLogFolder(path);

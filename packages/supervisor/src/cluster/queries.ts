@@ -25,6 +25,7 @@ import { reloadCluster, withNewEnvironment } from './reload.ts';
 import { collectReports } from './reports.ts';
 import { describeCluster } from './status.ts';
 import { describeCut, stopCluster } from './stop.ts';
+import { beginUpgrade } from './takeover/upgrade.ts';
 import { findCanaryProgram } from './versions/canary-program.ts';
 import { endTest, runningTest, startTest } from './versions/version-test.ts';
 import { cookiesIn, findId, placeSession, queryWhy, signingKeyOf, type WhyPinned, type WhyResult } from './why.ts';
@@ -93,6 +94,11 @@ const queries = {
   pause: (cluster, { node }: NodeBody) => setPaused(cluster, readName('pause', node), true),
   resume: (cluster, { node }: NodeBody) => setPaused(cluster, readName('resume', node), false),
   reload: (cluster) => reloadCluster(cluster),
+  /** Returns the options of this supervisor's start that differ from those of the running cluster. */
+  upgrade(cluster) {
+    beginUpgrade(cluster);
+    return cluster.inheritance?.differences ?? [];
+  },
   /** `cut`: requests that did not finish in time, of which `warning` informs. */
   async stop(cluster) {
     void stopCluster(cluster);

@@ -9,7 +9,7 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import type { BalancerFigures, Headroom, HistoryPoint, Pair, Tight } from '../base/api-types.ts';
+import type { BalancerFigures, Headroom, HistoryPoint, Pair, Tight, UpgradeStatus } from '../base/api-types.ts';
 import { noStats } from '../base/control-server.ts';
 import { type Audience, type DeathReport, openReport } from '../base/events.ts';
 import type { QueueFigures } from '../metrics/cluster-metrics.ts';
@@ -27,7 +27,7 @@ import {
 import type { SessionLogStatus } from '../session-log/log-watch.ts';
 import { fileOf } from '../settings/releases.ts';
 import type { PoolStatus } from '../upstreams/pool-status.ts';
-import { type ClusterContext, copiesOf } from './context.ts';
+import { type ClusterContext, copiesOf, type UpgradeState } from './context.ts';
 import type { MoveProgress } from './move-tracker.ts';
 import { findRestartAdvice } from './restart-advice.ts';
 
@@ -47,6 +47,8 @@ export interface Status extends OperationStatus {
   readonly moving: MoveProgress | null;
   /** The main one first. */
   readonly versions: readonly VersionStatus[];
+  /** The last `limpet upgrade` since this supervisor began; absent if there was none. */
+  readonly upgrade?: UpgradeStatus;
   /** Present from the moment at which a stop closes the port. */
   readonly stopping?: true;
   /** Always 0: a change is in the session log before its response leaves. */
@@ -179,6 +181,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     versions: describeVersions(cluster, nodes),
     ...describeOperations(state, audience),
     moving: cluster.moves.get(performance.now()),
+    ...(cluster.upgrade && { upgrade: describeUpgrade(cluster.upgrade, audience) }),
     ...(cluster.phase === 'stopping' && { stopping: true }),
     unprotected: 0,
     tight: findTightest(headroomOf(nodes, estimatePairs(view, nodes))),
@@ -211,6 +214,11 @@ export function snapshotOf(cluster: ClusterContext, audience: Audience): Snapsho
   const pairs = estimatePairs(cluster.state.view, status.nodes);
   return { ...current, at: Date.now(), status, balancers, pairs, headroom: headroomOf(status.nodes, pairs) };
 }
+
+const describeUpgrade = ({ failure, ...progress }: UpgradeState, audience: Audience): UpgradeStatus => ({
+  ...progress,
+  ...(failure && { failure: failure[audience] }),
+});
 
 function headroomOf(nodes: readonly NodeStatus[], pairs: readonly Pair[]): readonly Headroom[] {
   const members = nodes.filter(({ health }) => health === 'alive' || health === 'suspect');

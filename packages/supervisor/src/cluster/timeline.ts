@@ -79,6 +79,7 @@ const kindOf: { readonly [change in OperationChange]: HappeningKind } = {
   resume: 'resume',
   version: 'version',
   rebalance: 'rebalance',
+  upgrade: 'restart',
 };
 
 /** Null: nothing that a timeline should show. */

@@ -16,6 +16,8 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     kind: 'welcome',
     ...shareConfig(options, isWorker),
     ...planLimits(options, cluster.appSettings.servers).limits,
+    // A balancer that takes itself for the only one does not wait for the pins of another.
+    ...(options.balancers === 1 && cluster.balancers.isReplacing && { balancers: 2 }),
     rankKey,
     macKeys,
     proofKey,

@@ -8,7 +8,7 @@ import type { RunningChild } from './running-child.ts';
 /** A balancer reports twice in this time. */
 const checkMs = 1_000;
 /** A balancer that has not reported yet may still be loading its code, so a short --hang-timeout does not apply to it. */
-const startMs = 30_000;
+export const balancerStartMs = 30_000;
 
 /**
  * Kills one balancer process when it hangs, by the times that apply to a worker. It needs none of a worker's guards, because it holds no
@@ -57,7 +57,7 @@ export class BalancerWatch {
     this.#silentMs += checkMs;
     this.#checkAfter(checkMs);
     const isPaused = this.isSuspect && (await isStopped(this.#running.pid)) && this.isSuspect;
-    const limitMs = Math.max(options.hangKillMs, this.#hasReported ? 0 : startMs);
+    const limitMs = Math.max(options.hangKillMs, this.#hasReported ? 0 : balancerStartMs);
     if (!isPaused && (options.hangKillMs === 0 || this.#silentMs < limitMs)) return;
     this.hung ??= `its ${isPaused ? 'process has been stopped' : 'loop has been blocked'} for ${this.#silentMs / 1_000} s, and ${describeHangLimit(isPaused ? 'process' : 'loop', options.hangKillMs)}`;
     this.#running.kill('SIGKILL');

@@ -1,15 +1,17 @@
 import { type CertificateValidity, LimpetError } from '@limpet/core';
+import { pollUntil } from '../base/waiting.ts';
 import { LimitRefusals } from '../metrics/findings.ts';
 import { ServedCertificates } from '../metrics/served-certificates.ts';
 import { RestartPolicy } from '../rules/operations/back-off.ts';
 import type { OutputFile } from '../run-directory/output.ts';
-import { BalancerWatch } from './balancer-watch.ts';
+import { BalancerWatch, balancerStartMs } from './balancer-watch.ts';
 import { portError } from './bind-port.ts';
 import { formatExit } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { balancerLaunch } from './launch-specs.ts';
 import type { PublicPort } from './public-port.ts';
-import type { RunningChild } from './running-child.ts';
+import { killProcesses, type RunningChild, stopProcesses } from './running-child.ts';
+import { findErrorLine } from './start-output.ts';
 
 /** The supervisor's state of one balancer, across its restarts. */
 export interface BalancerSlot {
@@ -28,6 +30,11 @@ export interface BalancerSlot {
   watch?: BalancerWatch;
 }
 
+const emptySlot = ({ name, output, restarts }: Pick<BalancerSlot, 'name' | 'output' | 'restarts'>): BalancerSlot => ({
+  ...{ name, output, restarts },
+  ...{ incarnation: 0, readyAt: null, failure: null, running: null },
+});
+
 /** Starts the balancers, and starts them again when they die: they hold no state, and the listening socket outlives them. */
 export class Balancers {
   readonly refusals = new LimitRefusals();
@@ -36,6 +43,10 @@ export class Balancers {
   readonly #environment: ProcessEnvironment;
   readonly #port: PublicPort;
   readonly #onGivenUp: (error: LimpetError) => void;
+  /** Balancers that share a name with one in `slots`: its successor until that accepts, or the one that it has replaced. None is restarted. */
+  readonly #doubles = new Set<BalancerSlot>();
+  /** The first error that a balancer has printed since the last successor was started. */
+  #error: string | null = null;
   #isStopping = false;
 
   /** `onGivenUp`: a balancer has never worked, and is not started again. */
@@ -47,17 +58,26 @@ export class Balancers {
   }
 
   #add(name: string): BalancerSlot {
-    const output = this.#environment.openOutput(name, (line) =>
-      this.#environment.emit({ kind: 'output', node: name, line }),
-    );
-    const restarts = new RestartPolicy();
-    const slot: BalancerSlot = { name, output, restarts, incarnation: 0, readyAt: null, failure: null, running: null };
+    const output = this.#environment.openOutput(name, (line) => {
+      this.#error ??= findErrorLine([line]);
+      this.#environment.emit({ kind: 'output', node: name, line });
+    });
+    const slot = emptySlot({ name, output, restarts: new RestartPolicy() });
     this.slots.push(slot);
     return slot;
   }
 
+  get #all(): readonly BalancerSlot[] {
+    return [...this.slots, ...this.#doubles];
+  }
+
   get processes(): readonly RunningChild[] {
-    return this.slots.flatMap(({ running }) => running ?? []);
+    return this.#all.flatMap(({ running }) => running ?? []);
+  }
+
+  /** Whether two processes have the name of one balancer. */
+  get isReplacing(): boolean {
+    return this.#doubles.size > 0;
   }
 
   /** Inherited balancers above the configured number. They are stopped and not restarted. */
@@ -67,7 +87,7 @@ export class Balancers {
 
   /** The balancer's slot, if this incarnation runs in it. */
   find(name: string, incarnation: number): BalancerSlot | undefined {
-    return this.slots.find((slot) => slot.name === name && slot.running?.incarnation === incarnation);
+    return this.#all.find((slot) => slot.name === name && slot.running?.incarnation === incarnation);
   }
 
   /** Starts the balancers that do not run. */
@@ -75,19 +95,52 @@ export class Balancers {
     for (const slot of this.slots) if (slot.running === null) void this.#start(slot);
   }
 
-  /** Takes over a balancer that an earlier supervisor has started. It says itself that it is ready. */
+  /** Takes over a balancer that an earlier supervisor has started. It says itself that it is ready. Of two with one name, give the newer first. */
   inherit(running: RunningChild): void {
     const slot = this.slots.find(({ name }) => name === running.entry.name) ?? this.#add(running.entry.name);
     // A balancer has run in this cluster, so failed starts are retried instead of failing the cluster.
     for (const { restarts } of this.slots) restarts.everReady = true;
     if (slot.running === null) this.#attach(slot, running);
-    else running.kill('SIGKILL');
+    else {
+      const replaced = emptySlot(slot);
+      this.#attach(replaced, running);
+      this.#dismiss(replaced);
+    }
+  }
+
+  /**
+   * Starts a successor beside the balancer, and tells that to finish its requests once the successor accepts. Resolves then with null. If
+   * the successor does not start, it resolves with the reason, and the balancer goes on as before.
+   */
+  async replace(slot: BalancerSlot): Promise<string | null> {
+    const successor = emptySlot(slot);
+    this.#doubles.add(successor);
+    this.#error = null;
+    await this.#start(successor);
+    await pollUntil(() => successor.readyAt !== null || successor.running === null, balancerStartMs);
+    const { running, readyAt, failure } = successor;
+    this.#doubles.delete(successor);
+    if (running !== null && readyAt !== null) {
+      this.slots[this.slots.indexOf(slot)] = successor;
+      this.#dismiss(slot);
+      return null;
+    }
+    if (running === null) return this.#error ?? failure?.message ?? 'the cluster is stopping';
+    await killProcesses([running]);
+    return `it did not accept connections within ${balancerStartMs / 1_000} s`;
+  }
+
+  #dismiss(slot: BalancerSlot): void {
+    clearTimeout(slot.startTimer);
+    if (slot.running === null) return;
+    this.#doubles.add(slot);
+    void stopProcesses(this.#environment, [slot.running], this.#environment.options.stopMs);
   }
 
   /** Reopens the access log after a rotation. */
   reopenLogs(): void {
     // A balancer that is not ready has no log open and no handler yet, so SIGUSR1 would start its debugger.
-    for (const { running, readyAt } of this.slots) if (readyAt !== null) running?.kill('SIGUSR1');
+    for (const { running, readyAt } of this.#all) if (readyAt !== null) running?.kill('SIGUSR1');
   }
 
   stopStarting(): void {
@@ -117,7 +170,7 @@ export class Balancers {
       slot.running = null;
       slot.certificates = undefined;
       slot.output.finish();
-      if (!this.#isStopping && slot.readyAt !== null) {
+      if (!this.#isStopping && slot.readyAt !== null && this.slots.includes(slot)) {
         this.#environment.emit({ kind: 'balancer-died', balancer: slot.name, how });
       }
       this.#restart(slot, slot.failure?.message ?? `it ended (${how})`);
@@ -125,6 +178,11 @@ export class Balancers {
   }
 
   #restart(slot: BalancerSlot, reason: string): void {
+    if (!this.slots.includes(slot)) {
+      slot.failure ??= { code: 'ERROR', message: reason };
+      this.#doubles.delete(slot);
+      return;
+    }
     if (this.#isStopping) return;
     const { options, outputs } = this.#environment;
     const { name, restarts } = slot;

@@ -85,10 +85,16 @@ export class BufferedOutput {
 
   /** The line that says what went wrong, null when none looks like it. */
   reason(): string | null {
-    const line = this.#last.find((text) => errorPattern.test(text));
-    return line === undefined ? null : line.trim().slice(0, reasonCharactersMax);
+    return findErrorLine(this.#last);
   }
 }
+
+/** The first line of a process's output that looks like an error, or null. */
+export const findErrorLine = (lines: readonly string[]): string | null =>
+  lines
+    .find((text) => errorPattern.test(text))
+    ?.trim()
+    .slice(0, reasonCharactersMax) ?? null;
 
 const reasonCharactersMax = 300;
 /** `Error: …`, `TypeError [CODE]: …` as Node prints an uncaught one, or `LIMPET_…: …` as the preload does. */

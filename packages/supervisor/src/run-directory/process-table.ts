@@ -1,5 +1,19 @@
+import { release } from '@limpet/core';
 import { readJson, saveJson } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
+
+/** The versions of Limpet and Node that a supervisor runs, and with which it starts its processes. */
+export interface RuntimeVersions {
+  readonly limpet: string;
+  /** Null if an older release has not recorded it. */
+  readonly node: string | null;
+}
+
+export const ownRuntime: RuntimeVersions = { limpet: release.version, node: process.versions.node };
+
+/** `Limpet 1.0.0 on Node 24.16.0`. */
+export const describeRuntime = ({ limpet, node }: RuntimeVersions): string =>
+  node === null ? `Limpet ${limpet}` : `Limpet ${limpet} on Node ${node}`;
 
 /** A process of the cluster as the run directory remembers it. */
 export interface ProcessEntry {
@@ -11,6 +25,8 @@ export interface ProcessEntry {
   readonly startTime: string | null;
   /** Milliseconds since the epoch; absent if an older release started the process. */
   readonly startedAt?: number;
+  /** Those of the supervisor that has started it. Only a supervisor that inherits the process writes them down. */
+  readonly runtime?: RuntimeVersions;
 }
 
 export interface PreviousProcessTable {

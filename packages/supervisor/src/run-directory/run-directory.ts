@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { findOtherRelease, LimpetError, loadedFilesName, release } from '@limpet/core';
 import { describeDrive, isOtherFolder, readJson, reasonOf, replaceFile } from '../base/files.ts';
+import type { RuntimeVersions } from './process-table.ts';
 
 /** Socket paths above this many bytes are cut silently by some Node versions. */
 export const socketPathBytesMax = 100;
@@ -262,6 +263,12 @@ export function readClusterFile(run: RunDirectory): ClusterFile | null {
   const supervisor = { release: written, node: node ?? null, pid, startTime: startTime ?? null, boot: boot ?? null };
   const urls = { url: url ?? null, redirectUrl: redirectUrl ?? null, adminUrl: adminUrl ?? null };
   return { ...supervisor, sockets, clockZeroMs: clockZeroMs ?? null, ...urls };
+}
+
+/** The versions of the supervisor that has written the file. Null if it names none. */
+export function runtimeOf(cluster: ClusterFile | null): RuntimeVersions | null {
+  const { version } = Object(cluster?.release);
+  return cluster !== null && typeof version === 'string' ? { limpet: version, node: cluster.node } : null;
 }
 
 /** Throws LIMPET_OTHER_VERSION if the running cluster is of an incompatible release. */

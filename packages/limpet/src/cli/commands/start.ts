@@ -1,6 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import {
+  type Config,
   commonOptions,
   findAppProblems,
   findUnusedFlags,
@@ -16,8 +17,9 @@ import { readManifest } from '../../command/app/app-file.ts';
 import { ownInstallation } from '../../command/app/installation.ts';
 import { scriptsOf } from '../../command/app/npm-scripts.ts';
 import { resolveLink } from '../../command/app/release-link.ts';
+import { parseArguments } from '../../command/line/arguments.ts';
 import type { Command, ExitCode, Invocation } from '../../command/line/command.ts';
-import { findRunDir, usageError, withAppOfFile } from '../../command/line/command.ts';
+import { findRunDir, knownFlags, usageError, withAppOfFile } from '../../command/line/command.ts';
 import { isJournal } from '../../command/terminal/journal.ts';
 import { LineWriter } from '../../command/terminal/line-writer.ts';
 import { consumeEndpoint } from '../../drill/endpoint.ts';
@@ -92,6 +94,12 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   const readAgain = () =>
     readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) }, wanted.app !== null).then(withNotes);
   return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen);
+}
+
+/** The configuration that `limpet start` would have with these arguments. Rejects as that command does, and starts nothing. */
+export async function planNextStart(call: Invocation, argv: readonly string[]): Promise<Config> {
+  const wanted = await readWanted({ ...call, ...parseArguments(argv, knownFlags(start)) }, true);
+  return (await openPlanner(wanted, { folder: call.folder, drillEndpoint: null })).plan(wanted);
 }
 
 async function refuseClients(call: Invocation): Promise<void> {

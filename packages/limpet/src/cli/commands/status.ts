@@ -27,7 +27,8 @@ export const status = clientCommand({
       if (call.flags.has('--json')) call.screen.out(JSON.stringify(found));
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;
-        call.screen.lines([...formatStatus({ ...found, admin: { url } }), ...(await findUpgradeWarnings(runDir))]);
+        const warnings = isUpgrading(found) ? [] : await findUpgradeWarnings(runDir);
+        call.screen.lines([...formatStatus({ ...found, admin: { url } }), ...warnings]);
       }
       return 0;
     } catch (error) {
@@ -92,6 +93,7 @@ export interface ShownStatus
     | 'lastDeaths'
     | 'lastRecall'
     | 'refusals'
+    | 'upgrade'
   > {
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
   readonly balancers: readonly (Pick<Status['balancers'][number], 'id' | 'pid'> & { readonly health?: string })[];
@@ -144,6 +146,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...(lastRecall === null
       ? []
       : [`${lastRecall.version} was ${lastRecall.hasFailedTest ? 'not deployed' : 'rolled back'}: ${lastRecall.why}`]),
+    ...formatUpgrade(status),
     ...refusals.map(({ at, reason }) => `a request was refused ${ago(at)}: ${reason}`),
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),
@@ -158,6 +161,17 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...(status.appMemory ?? []),
     ...formatPools(status.pools),
   ];
+}
+
+const isUpgrading = ({ upgrade }: ShownStatus): boolean =>
+  upgrade !== undefined && upgrade.step !== 'done' && upgrade.failure === undefined;
+
+function formatUpgrade(status: ShownStatus): readonly string[] {
+  if (status.upgrade === undefined) return [];
+  const { from, to, failure } = status.upgrade;
+  const state =
+    failure !== undefined ? `has stopped: ${failure}` : isUpgrading(status) ? 'is under way' : 'is complete';
+  return [`the upgrade from ${from} to ${to} ${state}`];
 }
 
 const formatCertificate = ({ file, validUntilMs, warning }: NonNullable<Status['certificates']>[number]): string =>

@@ -93,10 +93,10 @@ export const formatBriefReason = (failure: StartFailure): string =>
 type TakeoverEvent = ClusterEvent & { readonly kind: 'adopted' };
 type ShownDifference = TakeoverEvent['differences'][number];
 
-/** `took over 3 nodes and 1 balancer whose supervisor was gone`. */
+/** `took over 3 nodes and 1 balancer from the former supervisor`. */
 export function formatTakeover({ nodes, balancers }: TakeoverEvent): string {
   const workers = nodes.length === 0 ? '' : `${count(nodes.length, 'node')} and `;
-  return `took over ${workers}${count(balancers.length, 'balancer')} whose supervisor was gone`;
+  return `took over ${workers}${count(balancers.length, 'balancer')} from the former supervisor`;
 }
 
 const remedies: { readonly [takes in ShownDifference['takes']]: string } = {
@@ -138,7 +138,7 @@ export function formatReload(differences: readonly ShownDifference[]): readonly 
   return ['configuration reloaded', ...lines];
 }
 
-function formatChange({ option, running, given }: ShownDifference): string {
+export function formatChange({ option, running, given }: ShownDifference): string {
   if (option === 'code') return given;
   // Only a digest of some values is recorded.
   if (running === 'as it was') return `${option in options ? flagOf(option) : `the app's ${option}`} has changed`;

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import type { ConfigFile, ConfigLoader, OptionName, Settings } from '@limpet/config';
-import { loadSettings } from '@limpet/config';
+import type { ConfigFile, ConfigLoader, OptionName, OptionReader, Settings } from '@limpet/config';
+import { flagOf, loadSettings, namesOf, options } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, QueryResult } from '@limpet/supervisor';
 import type { Screen } from '../terminal/screen.ts';
@@ -13,7 +13,7 @@ export interface CommandFlag {
   /** Empty for a switch. */
   readonly placeholder: string;
   readonly means: string;
-  /** Scripts may still give it, but it does nothing, so help and manual leave it out. */
+  /** Help and manual leave it out, because it does nothing or only Limpet itself gives it. */
   readonly isHidden?: true;
 }
 
@@ -70,6 +70,20 @@ export const clientCommand = (command: Omit<Command, Defaulted> & Partial<Pick<C
   flags: [jsonFlag],
   ...command,
 });
+
+export function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
+  return new Map<string, FlagKind>([
+    ['--help', 'switch'],
+    ['-h', 'switch'],
+    ...command.flags.map(({ flag, kind }) => [flag, kind] as const),
+    ...command.options.flatMap((name) =>
+      namesOf(name).map((one) => [flagOf(one), kindOf(options[name].reader)] as const),
+    ),
+  ]);
+}
+
+const kindOf = ({ isSwitch, isVerbatim, repeatable }: OptionReader<unknown>): FlagKind =>
+  isSwitch ? 'toggle' : isVerbatim ? 'verbatim' : repeatable ? 'values' : 'value';
 
 export async function findRunDir(call: Invocation): Promise<Settings['runDir']> {
   return (await loadSettings(call, clientOptions)).settings.runDir;

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
 
 /** In the working directory, because the path of a socket must be short. A socket is free again when its process has been killed. */
 const lockFile = 'limpet-push.sock';
@@ -22,6 +23,17 @@ export async function lockPushes(onWait: () => void): Promise<() => void> {
         .resume(),
     );
   }
+}
+
+/** Whether a push, or a rollback to the previous release, holds the lock of this repository. */
+export async function isPushing(repository: string): Promise<boolean> {
+  const socket = connect(join(repository, lockFile));
+  return await once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
 }
 
 export const endSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -1,16 +1,16 @@
 import { hasMember, LimpetError, parseNodeId, type View } from '@limpet/core';
-import type { ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
-import { reasonOf } from '../base/files.ts';
-import { defer } from '../base/waiting.ts';
-import { RunningChild, stopProcesses } from '../processes/running-child.ts';
-import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../rules/takeover.ts';
-import type { OrphanedCluster } from '../run-directory/find-orphans.ts';
-import type { ProcessEntry } from '../run-directory/process-table.ts';
-import { readCurrent, writeCurrent } from '../session-log/log-folder.ts';
-import { writeOptions } from '../settings/recorded-options.ts';
-import type { ClusterContext } from './context.ts';
-import { failOverUnsupervised } from './failover.ts';
-import { controlHandlers, rejectUntracked } from './messages.ts';
+import type { ControlMessage, ControlPeer, Hello } from '../../base/control-server.ts';
+import { reasonOf } from '../../base/files.ts';
+import { defer } from '../../base/waiting.ts';
+import { RunningChild, stopProcesses } from '../../processes/running-child.ts';
+import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/takeover.ts';
+import type { OrphanedCluster } from '../../run-directory/find-orphans.ts';
+import type { ProcessEntry } from '../../run-directory/process-table.ts';
+import { readCurrent, writeCurrent } from '../../session-log/log-folder.ts';
+import { writeOptions } from '../../settings/recorded-options.ts';
+import type { ClusterContext } from '../context.ts';
+import { failOverUnsupervised } from '../failover.ts';
+import { controlHandlers, rejectUntracked } from '../messages.ts';
 
 const tickMs = 10;
 

@@ -1,0 +1,112 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { attempt, LimpetError } from '@limpet/core';
+import type { Status } from '@limpet/supervisor';
+import {
+  clientCommand,
+  connect,
+  type ExitCode,
+  findRunDir,
+  flag,
+  type Invocation,
+  jsonFlag,
+  usageError,
+} from '../../command/line/command.ts';
+import { describeMove, runToCompletion } from '../../command/line/long-running-command.ts';
+import { count } from '../../command/terminal/units.ts';
+import { readServices, repositoryOf, type Service } from '../../service/installed-services.ts';
+import { serviceError } from '../../service/machine.ts';
+import { isPushing } from '../../service/push/push-lock.ts';
+import { beginUpgrade, stepFlag } from '../../service/upgrade-service.ts';
+import { formatChange, formatDifferences } from '../output/format-events.ts';
+import { planNextStart } from './start.ts';
+
+export const upgrade = clientCommand({
+  name: 'upgrade',
+  usage: 'upgrade [--json]',
+  summary: 'puts a service on the installed Limpet and Node, while the site goes on serving',
+  about:
+    'Run it as root after you have installed a new Limpet or Node. It checks that they can take the running service over, and then replaces the supervisor, the balancers and the workers. A new balancer accepts before an old one stops, and the nodes restart one at a time. If a new process does not start, the command stops there and fails, and the old ones go on serving. It fetches nothing.',
+  flags: [
+    { ...flag(`${stepFlag} <name>`, "Root has the service's own Limpet take this step."), isHidden: true },
+    jsonFlag,
+  ],
+  examples: [
+    ['limpet upgrade', 'after apt-get has installed a new Node'],
+    ['limpet upgrade --run-dir /var/lib/shop/limpet', 'one of several services'],
+  ],
+  async run(call) {
+    const [step] = call.flags.get(stepFlag) ?? [];
+    if (step === undefined) return await beginUpgrade(call);
+    const runDir = await findRunDir(call);
+    const service = readServices().find((one) => one.runDir === runDir);
+    if (service !== undefined && step === 'check') return await check(call, service);
+    if (service !== undefined && step === 'finish') return await finish(call, service);
+    throw usageError(`${stepFlag} is for Limpet itself: run limpet upgrade without it`);
+  },
+});
+
+/** Whether this Limpet and this Node can take the cluster over now. Changes nothing. */
+async function check(call: Invocation, service: Service): Promise<ExitCode> {
+  const { findUnfinished, inheritOptions, runDirectoryAt } = await import('@limpet/supervisor');
+  const run = runDirectoryAt(service.runDir);
+  const status = await (await connect(call))('status', null).catch((error: unknown) => {
+    if (!(error instanceof LimpetError) || error.code !== 'LIMPET_OTHER_VERSION') throw error;
+    const { own, running } = error.detail;
+    throw serviceError(
+      `Limpet ${own} cannot work with the processes of Limpet ${running}. Run: systemctl restart ${service.name}`,
+    );
+  });
+  const unfinished =
+    findUnfinished(status, existsSync(run.testCluster)) ??
+    ((await isPushing(repositoryOf(service.name)))
+      ? 'a push or a rollback is under way: wait until it has ended'
+      : null);
+  if (unfinished !== null) throw serviceError(unfinished);
+  // The next supervisor reads the configuration with the command line and the variables of the unit, as the running one has them.
+  const read = (file: string): readonly string[] =>
+    attempt(() => readFileSync(`/proc/${status.supervisor.pid}/${file}`, 'utf8').split('\0').slice(0, -1), []);
+  for (const [, name = '', value] of read('environ').map((entry) => /^([^=]*)=(.*)$/s.exec(entry) ?? []))
+    process.env[name] = value;
+  const words = read('cmdline');
+  const given = await planNextStart(call, words.slice(words.indexOf('start') + 1));
+  try {
+    inheritOptions(given, run);
+  } catch (error) {
+    if (!(error instanceof LimpetError) || !error.code.startsWith('LIMPET_OTHER_')) throw error;
+    throw serviceError(`${error.message}\nTake that change back, or run: systemctl restart ${service.name}`);
+  }
+  return 0;
+}
+
+/** Has the new supervisor replace the other processes, and follows that. */
+async function finish(call: Invocation, { name }: Service): Promise<ExitCode> {
+  const differences = await (await connect(call))('upgrade', null);
+  const notes = [
+    ...differences
+      .filter(({ takes }) => takes === 'stop')
+      .map((one) => `${formatChange(one)}; not applied until: systemctl restart ${name}`),
+    ...formatDifferences(differences.filter(({ takes }) => takes === 'scale')),
+  ];
+  return await runToCompletion(call, {
+    endsWorkers: true,
+    fields: { differences },
+    isDone: ({ upgrade }) => upgrade?.step === 'done',
+    failure({ upgrade, ring, appFile }) {
+      if (upgrade === undefined) return 'another supervisor has taken over: run limpet upgrade again';
+      if (upgrade.failure === undefined) return null;
+      const left = appFile === null || ring.length > 0 ? 'The old processes go on serving' : 'No node serves';
+      return `${upgrade.failure}\n${left}. When the cause is gone, run limpet upgrade again.`;
+    },
+    describe: describeUpgradeStep,
+    notes: () => notes,
+    done: ({ upgrade }) => `${name} has changed from ${upgrade?.from} to ${upgrade?.to}`,
+  });
+}
+
+function describeUpgradeStep(status: Status): string {
+  const { upgrade, restarts } = status;
+  if (upgrade?.step === 'balancers') return 'starting new balancers';
+  if (upgrade?.step === 'requests') return 'the new balancers accept, and the old ones finish their requests';
+  if (upgrade?.step === 'trial') return 'trying the app, because its only worker has to end before the next one starts';
+  return `${restarts.length > 0 ? `${count(restarts.length, 'node')} left to restart · ` : ''}${describeMove(status)}`;
+}

@@ -1,0 +1,292 @@
+import { cpSync, readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { findNode } from '../../scripts/checks/programs.ts';
+import { waitUntil } from '../support/wait-until.ts';
+import { appAt } from './app.ts';
+import { acceptTerms, outside, renew, startAuthority } from './authority.ts';
+import { launchChromium } from './chromium.ts';
+import { TestHost } from './host.ts';
+import { setupMs, tarballName, version } from './prepare.ts';
+
+/* `limpet upgrade`. Each service begins with 0.10.0, the last release without that command. The tests of a service go on from each other. */
+
+const host = new TestHost();
+const former = '/srv/0.10.0.tgz';
+const installNew = `npm install /srv/shop/${tarballName}`;
+const ownNode = process.versions.node;
+const otherNode = ownNode.startsWith('24.') ? '22.3.0' : '24.16.0';
+
+/** As a package manager does. */
+const installNode = (file: string): Promise<string> =>
+  host.run(`cp ${file} /usr/bin/node.new\nmv /usr/bin/node.new /usr/bin/node`);
+const pidsOf = async (name: string): Promise<readonly string[]> =>
+  (await host.run(`cat /sys/fs/cgroup/system.slice/${name}.service/cgroup.procs`)).split('\n').sort();
+
+/** Runs the command, and expects that it leaves no old process, and no sign of a crash. Returns its output. */
+async function upgrade(name: string, flags = ''): Promise<string> {
+  const [before, since] = [await pidsOf(name), await host.run('date +%s.%N')];
+  const output = await host.run(`cd /var/lib/${name}\nlimpet upgrade ${flags}`);
+  expect((await pidsOf(name)).filter((pid) => before.includes(pid))).toEqual([]);
+  const journal = await host.run(`journalctl --sync\njournalctl -u ${name} --since @${since} -o cat`);
+  expect(journal).toContain('upgrade: all processes run');
+  expect(journal).not.toMatch(/Failed with|status=9|died/);
+  expect(await host.run(`systemctl show --value -p DropInPaths -p NeedDaemonReload ${name}`)).not.toMatch(/zz-|yes/);
+  return output;
+}
+
+beforeAll(async () => {
+  await host.boot();
+  await host.run('apt-get install -y certbot git');
+  host.addOwnNode('/srv/own-node');
+  cpSync(`${findNode(otherNode)}/node`, host.pathOf('/srv/other-node'));
+}, setupMs);
+afterAll(() => host.remove(), setupMs);
+
+describe('a site with --domain', () => {
+  const chat = appAt(host, '/srv/chat', 443);
+  const curl = 'curl -fsS -b ~/chat.jar -c ~/chat.jar';
+
+  test('fails no request of Chromium or curl, finishes a slow upload, and goes on renewing its certificate', async () => {
+    await host.run(`ip address add ${outside} dev lo\necho ${outside} chat.test >>/etc/hosts`);
+    await startAuthority(host);
+    await chat.create(former);
+    host.write('/srv/chat/app.mjs', readFileSync(new URL('chat.mjs', import.meta.url), 'utf8'));
+    const flags = '--domain chat.test --preset production --nodes 2 --drain-time 2s --stop-timeout 5m';
+    await chat.run(`${acceptTerms}\nnpx limpet service install app.mjs ${flags}\n${installNew}`);
+    expect(await host.run('limpet status')).toContain(`To change to Limpet ${version}, run: limpet upgrade`);
+
+    const browser = await launchChromium(host, 'chat');
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto('https://chat.test/');
+    await page.fill('[name=user]', 'ann');
+    await Promise.all([page.waitForEvent('load'), page.click('#in')]);
+    // Each answer has the user, and the number of that user's uploads.
+    const clicks = page.evaluate<string[]>(`(async () => {
+      const answers = [];
+      while (!window.isOver) {
+        answers.push(await fetch('/upload', { method: 'PUT', body: 'a' }).then((one) => one.text(), String));
+        await new Promise((resolve) => setTimeout(resolve, 50));
+      }
+      return answers;
+    })()`);
+    await host.run(`${curl} -d user=bob https://chat.test/in`);
+    const curls = host.run(
+      `until [ -e /run/over ]; do ${curl} -X PUT -d a https://chat.test/upload 2>&1; echo; sleep 0.1; done`,
+    );
+    // It ends only when the new balancers accept.
+    const body = "until journalctl -u chat | grep 'new balancers accept'; do echo a; sleep 0.5; done; sleep 3";
+    const slow = host.run(`{ ${body}; } | curl -fsS -T - https://chat.test/upload`);
+    await host.until(`[ $(ss -Htn state established dport = :443 | wc -l) -ge 3 ]`);
+
+    const output = await upgrade('chat').finally(() =>
+      Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]),
+    );
+    expect(output).toContain(`from Limpet 0.10.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`);
+    expect(await slow).toMatch(/^undefined 1 /);
+    for (const [user, answers] of Object.entries({ ann: await clicks, bob: (await curls).split('\n') })) {
+      expect(answers.length).toBeGreaterThan(10);
+      expect(answers.map((one) => one.split(' ', 2).join(' '))).toEqual(answers.map((_, at) => `${user} ${at + 1}`));
+    }
+    const pids = await pidsOf('chat');
+    const hearsNewWorker = async (): Promise<boolean> => {
+      const news = await page.evaluate<string[]>('[heard.stream.at(-1), heard.socket.at(-1)]');
+      return news.every((one) => pids.some((pid) => one === `first ann ${pid}`));
+    };
+    await waitUntil(hearsNewWorker, { every: 200, what: 'the event stream and the WebSocket to reconnect' });
+    expect(await host.run('limpet status')).toMatch(/^(?!.*(?:warning|died)).*the upgrade from .* is complete/s);
+    await renew(host, 'chat');
+    await chat.run('limpet service uninstall');
+  });
+});
+
+describe('a service with pushes and one balancer', () => {
+  const orders = appAt(host, '/srv/orders', 8100);
+  const underLoad = (act: () => Promise<unknown>): Promise<void> => host.underLoad('http://127.0.0.1:8100/', act);
+  const say = (word: string): string => `sed -i 's/send(\`[a-z]* /send(\`${word} /' app.mjs`;
+
+  test('is told how to renew its command, and gets the Limpet of its last push', async () => {
+    await orders.create(former);
+    await orders.run(`${orders.install.replace('--nodes 1', '--nodes 2')} --git`);
+    expect(await orders.get('/')).toBe('visit 1');
+    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
+    expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
+    expect(await orders.run('limpet status')).toMatch(/renew\s+the\s+limpet\s+command/);
+    await orders.run(`${installNew}\nnpx limpet service install`);
+    expect(await orders.run('limpet status')).toContain('still runs Limpet 0.10.0');
+    await underLoad(() => upgrade('orders'));
+    expect(await orders.get('/')).toBe('second 2');
+  });
+
+  test('changes to another major version of Node in a second upgrade', async () => {
+    await installNode('/srv/other-node');
+    await underLoad(async () => {
+      const { status } = JSON.parse(await upgrade('orders', '--json'));
+      expect(status.upgrade).toEqual({
+        from: `Limpet ${version} on Node ${ownNode}`,
+        to: `Limpet ${version} on Node ${otherNode}`,
+        step: 'done',
+      });
+    });
+    for (const pid of await pidsOf('orders')) await host.run(`cmp /proc/${pid}/exe /srv/other-node`);
+    expect(await orders.get('/')).toBe('second 3');
+  });
+
+  test('then survives a kill, goes back to its previous release, takes a push, and reboots', async () => {
+    const { versions } = JSON.parse(await orders.run('limpet status --json'));
+    for (const node of versions[0].nodes) await orders.run(`limpet kill ${node}`);
+    expect(await orders.get('/')).toBe('second 4');
+    await orders.run('limpet rollback --previous');
+    expect(await orders.get('/')).toBe('visit 5');
+    expect(await orders.push(say('third'))).toContain('serves all users');
+    expect(await orders.get('/')).toBe('third 6');
+    await host.reboot();
+    expect(await orders.get('/')).toBe('third 7');
+    await installNode('/srv/own-node');
+    await orders.run('limpet service uninstall');
+  });
+});
+
+describe('a service of a login', () => {
+  const notes = appAt(host, '/srv/people/ann/notes', 8110);
+
+  test('is upgraded by root, with its only node, and not by the login', async () => {
+    await host.run('mkdir /srv/people\nuseradd -m -b /srv/people ann');
+    await notes.create(former);
+    await notes.run(`chown -R ann: .\n${notes.install} --user ann`);
+    expect(await notes.get('/')).toBe('visit 1');
+    await notes.run(`${installNew}\nchown -R ann: .\nnpx limpet service install`);
+    expect(await notes.refusal('runuser -u ann -- /usr/local/bin/limpet upgrade')).toContain('use sudo');
+    await host.underLoad('http://127.0.0.1:8110/', async () =>
+      expect(await upgrade('notes')).toContain('from Limpet 0.10.0'),
+    );
+    expect(await notes.get('/')).toBe('visit 2');
+    await notes.run('limpet service uninstall');
+  });
+});
+
+describe('a service in front of two upstreams', () => {
+  const front = appAt(host, '/srv/front', 8120);
+
+  test('keeps the pins that it has learned', async () => {
+    await front.create(former);
+    // Each has its sessions in its own memory, as a Tomcat has.
+    for (const port of [8125, 8126]) {
+      await host.run(`systemd-run --unit stand-in-${port} -E PORT=${port} -p WorkingDirectory=/srv/front node app.mjs`);
+      await host.until(`curl -fsS http://127.0.0.1:${port}/secret`);
+    }
+    const upstreams = '--upstream a=http://127.0.0.1:8125 --upstream b=http://127.0.0.1:8126';
+    await front.run(
+      `npx limpet service install ${upstreams} --stickiness 'learn;cookie=connect.sid' --port 8120 --admin-port 8121`,
+    );
+    const visitAll = (): Promise<string> =>
+      host.run(
+        'for user in {1..24}; do curl -fsS -b ~/user$user -c ~/user$user http://127.0.0.1:8120/; done | sort -u',
+      );
+    expect(await visitAll()).toBe('visit 1');
+    await front.run(installNew);
+    await host.underLoad('http://127.0.0.1:8120/', () => upgrade('front'));
+    expect(await visitAll()).toBe('visit 2');
+    await front.run('limpet service uninstall\nsystemctl stop stand-in-*');
+  });
+});
+
+describe('an upgrade that cannot go on', () => {
+  const blog = appAt(host, '/srv/blog', 8130);
+  const failure = async (): Promise<string> => {
+    const { code, stdout, stderr } = await host.attempt('cd /srv/blog\nlimpet upgrade');
+    expect(code, stdout + stderr).toBe(1);
+    return stderr.replace(/\s+/g, ' ');
+  };
+  /** Also expects that every process has stayed. */
+  async function refusal(): Promise<string> {
+    const supervisor = 'systemctl show -p MainPID blog';
+    const [before, message] = [await host.run(supervisor), await failure()];
+    expect([await host.run(supervisor), message]).toEqual([before, expect.stringContaining('Nothing was changed')]);
+    return message;
+  }
+  let visits = 0;
+  const expectSession = async (): Promise<void> => expect(await blog.get('/')).toBe(`visit ${++visits}`);
+
+  test('changes nothing during a canary, a test or a deploy', async () => {
+    await blog.create(former);
+    await blog.run(
+      `echo '{}' >limpet.config.json\nnpx limpet service install app.mjs --nodes 2 --port 8130\n${installNew}`,
+    );
+    await expectSession();
+    await blog.run('limpet canary start app.mjs');
+    expect(await refusal()).toContain('the canary v2 runs');
+    await blog.run('limpet canary stop v2');
+    const deploy = blog.run(
+      "limpet deploy --over 10m --test 'touch /run/testing; until [ -e /run/tested ]; do sleep 0.2; done'",
+    );
+    const rolledBack = expect(deploy).rejects.toThrow('rolled back');
+    await host.until('test -e /run/testing');
+    expect(await refusal()).toContain('is being tested');
+    await host.run('touch /run/tested');
+    await host.until(`limpet status --json | grep '"rollout":{'`);
+    expect(await refusal()).toContain('users are moving from v1');
+    await blog.run('limpet rollback');
+    await rolledBack;
+  });
+
+  test('changes nothing for a Node that is too old, a Limpet of another contract, or a wrong setting', async () => {
+    host.write(
+      '/srv/old-node',
+      '#!/bin/sh\nexec /srv/own-node --import=\'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"18.20.0"})\' "$@"\n',
+    );
+    host.write(
+      '/etc/systemd/system/blog.service.d/override.conf',
+      '[Service]\nExecStart=\nExecStart=/srv/old-node -- /srv/blog/node_modules/limpet/bin/limpet.js start app.mjs\n',
+    );
+    await host.run('chmod 755 /srv/old-node');
+    expect(await refusal()).toMatch(/does not run with \/srv\/old-node: .* this is 18\.20\.0/);
+    await host.run('rm -r /etc/systemd/system/blog.service.d');
+
+    const setContract = (from: number, to: number) =>
+      host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
+    await setContract(3, 2);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 0\.10\.0\. Run: systemctl restart blog/);
+    await setContract(2, 3);
+
+    host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
+    expect(await refusal()).toContain('soon');
+    host.write('/srv/blog/limpet.config.json', '{}');
+  });
+
+  test('stops at a supervisor, a balancer or an app that does not start, and fails no request', async () => {
+    const balancer = '/srv/blog/node_modules/limpet/packages/limpet/bundle/balancer-main.js';
+    await host.underLoad('http://127.0.0.1:8130/', async () => {
+      host.write('/srv/blog/limpet.config.json', '{ "adminPort": 8130 }');
+      expect(await failure()).toMatch(/the new supervisor does not start.*8130.*go on serving/);
+      host.write('/srv/blog/limpet.config.json', '{}');
+      await host.until('systemctl is-active blog');
+
+      await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
+      expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
+      expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
+        /has stopped.*still runs Limpet 0\.10\.0/s,
+      );
+
+      await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);
+      expect(await failure()).toMatch(/does not start: Error: built for another Node.*go on serving/);
+    });
+    await expectSession();
+  });
+
+  test('works after the repair and after a Ctrl-C at each step, and names a setting that needs a restart', async () => {
+    await blog.run('cp /srv/blog.mjs app.mjs');
+    host.write('/srv/blog/limpet.config.json', '{ "balancers": 2 }');
+    await host.underLoad('http://127.0.0.1:8130/', async () => {
+      for (const step of ['replacing the supervisor', 'balancers', 'left to restart']) {
+        const pressCtrlC = `until grep -qs '${step}' /run/tty; do sleep 0.05; done; printf '\\3'; sleep 1`;
+        await host.attempt(`rm -f /run/tty\n{ ${pressCtrlC}; } | script -qefc 'limpet upgrade' /run/tty`);
+        expect(await host.run('cat /run/tty')).not.toContain('has changed from');
+        await host.until('systemctl is-active blog');
+        expect(await host.run('find /run/systemd/system -name "zz-*"')).toBe('');
+      }
+      expect(await upgrade('blog')).toContain('--balancers: was 1, now 2; not applied until: systemctl restart blog');
+    });
+    await expectSession();
+  });
+});
