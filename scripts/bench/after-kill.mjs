@@ -8,9 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
 import { copyOtherBuilds, isSelected } from './selection.mjs';
-import { peerSettings } from './settings.mjs';
 import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';
-import { siteFlags } from './site/sides.mjs';
+import { siteFlags, sitePeer } from './site/sides.mjs';
 import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
 const nodes = 4;
@@ -56,7 +55,7 @@ async function startOwn(build) {
 
 /** A killed process is started again at once, as by pm2. */
 async function startKillablePeer() {
-  const peer = await startPeer({ ...peerSettings()['nginx+keepalive'], isSite: true }, { env: page, nodes, tls: true });
+  const peer = await startPeer(sitePeer, { env: page, nodes, tls: true });
   const kill = async (at) => {
     const app = peer.backends[at];
     await stopProcess(app.child, 'SIGKILL');

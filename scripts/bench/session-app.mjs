@@ -1,9 +1,11 @@
 // An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory).
-// With APP=page, it shows the number on a page with products from SQLite.
+// With APP=page, it shows the number on a page of PAGE_KB with products from SQLite, which loads a script of 650 KB.
 // With APP=cart, the session also has a cart of five items, which each POST changes. With CART_LINES=<n> it has a cart of that many lines,
 // which each click sums up and each POST changes. With UNUSED=1 as well, no click after the first uses that cart.
 import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { fileURLToPath } from 'node:url';
 
 async function makeSessions() {
   if (process.env.SESSIONS === 'limpet') return (await import('limpet')).session();
@@ -56,23 +58,37 @@ function count(req) {
   return req.session.count ?? 0;
 }
 
-/** What an ordinary page does: one query of 60 rows by an index, and a template that escapes their text. That gives 10 KB, times PAGE_COPIES. */
+/** The paragraphs of Fastify's manual. Made-up text compresses much better or much worse than real text. */
+function readProse() {
+  const folder = new URL('docs/', import.meta.resolve('fastify'));
+  const files = readdirSync(folder, { recursive: true }).filter((name) => name.endsWith('.md'));
+  const manual = files.sort().map((name) => readFileSync(new URL(name, folder), 'utf8'));
+  const paragraphs = manual.flatMap((text) => text.replace(/```.*?```/gs, '').split('\n\n'));
+  return paragraphs.filter((paragraph) => /^[A-Z]/.test(paragraph)).join(' ');
+}
+
+/** What an ordinary page does: one query of 60 rows by an index, and a template that escapes their text. */
 async function makePage() {
   const [{ DatabaseSync }, { default: ejs }] = await Promise.all([import('node:sqlite'), import('ejs')]);
   const database = new DatabaseSync(':memory:');
   database.exec(`CREATE TABLE products (id INTEGER PRIMARY KEY, shelf INTEGER, name TEXT, about TEXT, cents INTEGER);
-    WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 10000)
-    INSERT INTO products SELECT n, n % 100, 'Product ' || n, 'Light & strong, in size ' || hex(randomblob(24)), abs(random() % 10000) FROM numbers;
     CREATE INDEX by_shelf ON products (shelf)`);
+  const insert = database.prepare('INSERT INTO products VALUES (?, ?, ?, ?, abs(random() % 10000))');
+  const prose = readProse();
+  // The rest of a row's bytes are its markup and its escapes.
+  const length = Math.round((0.985 * 1_000 * Number(process.env.PAGE_KB ?? 10)) / 60) - 75;
+  for (let id = 0; id < 6_000; id += 1) {
+    const from = (id * length) % (prose.length - length);
+    insert.run(id, Math.floor(id / 60), `Product ${id}`, prose.slice(from, from + length));
+  }
   const cheapest = database.prepare('SELECT * FROM products WHERE shelf = ? ORDER BY cents LIMIT 60');
   const render =
     ejs.compile(`<!doctype html><title>Shop</title><script type="application/json">{"count":<%= count %>}</script><ul>
     <% for (const one of products) { %><li><a href="/products/<%= one.id %>"><%= one.name %></a><p><%= one.about %></p><b><%= (one.cents / 100).toFixed(2) %></b></li>
-    <% } %></ul>`);
-  const copies = Number(process.env.PAGE_COPIES ?? 1);
+    <% } %></ul><script src="/script.js"></script>`);
   return (req, res) => {
     const products = cheapest.all(Math.floor(Math.random() * 100));
-    res.send(render({ count: count(req), products }).repeat(copies));
+    res.send(render({ count: count(req), products }));
   };
 }
 
@@ -91,6 +107,10 @@ async function makeExpress() {
   app.disable('x-powered-by').disable('etag');
   if (withSession !== null) app.use(withSession);
   app.all('/', process.env.APP === 'page' ? await makePage() : (req, res) => res.json({ count: count(req) }));
+  if (process.env.APP === 'page') {
+    const script = fileURLToPath(import.meta.resolve('axe-core/axe.min.js'));
+    app.get('/script.js', (_, res) => res.sendFile(script, { dotfiles: 'allow' }));
+  }
   return app.post('/stored/:count', storeSessions);
 }
 

@@ -1,6 +1,7 @@
 // Requests as a browser sends them: a visit opens a connection with TLS 1.3 and HTTP/2, makes ten requests on it, and closes it.
 import { connect } from 'node:http2';
 import { createSecureContext } from 'node:tls';
+import { brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
 
 export const requestsPerVisit = 10;
 
@@ -42,11 +43,23 @@ function openVisit(origin) {
   return { session, begun: 0, running: 0 };
 }
 
+/** So many bytes of a compressed page contain the app's counter. To decode more would take processor time from the sides. */
+const startBytes = 1_000;
+
+function decodeStart(coding, pieces) {
+  const start = Buffer.concat(pieces).subarray(0, startBytes);
+  if (coding === 'br') return brotliDecompressSync(start, { finishFlush: constants.BROTLI_OPERATION_FLUSH });
+  return coding === 'gzip' ? gunzipSync(start, { finishFlush: constants.Z_SYNC_FLUSH }) : start;
+}
+
 /** Stands in for an `Agent` in `exchange`. Each cookie is a user with a connection of their own. */
 export class BrowserAgent {
   #visits = new Map();
 
-  /** The result has only the first piece of the body, which has the app's counter. */
+  /** Of all responses so far. */
+  received = { responses: 0, bytes: 0 };
+
+  /** The result has only the start of the body, which has the app's counter. */
   exchange({ origin, pathname }, { method, cookie }) {
     const known = this.#visits.get(cookie);
     const visit = known === undefined || known.session.closed || known.session.destroyed ? openVisit(origin) : known;
@@ -58,17 +71,28 @@ export class BrowserAgent {
     const own = { ':method': method, ':path': pathname, ...(method === 'POST' && { 'content-length': 0 }) };
     const stream = visit.session.request({ ...own, ...fields, ...(cookie && { cookie }) }, { endStream: true });
     return new Promise((resolve, reject) => {
-      let [head, text] = [{}, null];
+      let [head, bytes] = [{}, 0];
+      const pieces = [];
       stream.on('response', (received) => {
         head = received;
       });
       stream.on('data', (piece) => {
-        text ??= piece.toString('latin1', 0, 1_000);
+        if (bytes < startBytes) pieces.push(piece.subarray(0, startBytes));
+        bytes += piece.length;
       });
       stream.on('error', reject).on('close', () => {
         if (--visit.running === 0 && visit.isOver) visit.session.close();
         const sets = head['set-cookie'] ?? [];
-        resolve({ status: head[':status'], set: sets[0], sets, text: text ?? '' });
+        this.received.responses += 1;
+        this.received.bytes += bytes;
+        resolve({
+          status: head[':status'],
+          set: sets[0],
+          sets,
+          get text() {
+            return decodeStart(head['content-encoding'], pieces).toString('latin1');
+          },
+        });
       });
     });
   }

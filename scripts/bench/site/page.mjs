@@ -1,5 +1,6 @@
-// The CPU time of an ordinary page on a site with HTTPS, at full load and at a third of it. It needs Node 22.13 or later.
-// CASES and SIDES choose, and BEFORE=<built clones, with commas> adds those versions of Limpet. Name this clone there to see the noise.
+// An ordinary page on a site with HTTPS: the wait for it in Chromium, and its CPU time at full load and at a third of it. It needs Node 22.13
+// or later. CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
+// those versions of Limpet. Name this clone there to see the noise.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, pssMb, residentMb } from '../cluster.mjs';
 import { copyOtherBuilds, isSelected, pick } from '../selection.mjs';
@@ -7,7 +8,8 @@ import { peerSettings } from '../settings.mjs';
 import { appFile, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
 import { BrowserAgent, requestsPerVisit } from './browser.mjs';
-import { siteFlags, startBehind } from './sides.mjs';
+import { siteFlags, sitePeer, startBehind } from './sides.mjs';
+import { measureWaits } from './wait.mjs';
 
 const [users, visitsAtOnce, writeEvery] = [1_000, 32, 10];
 const rounds = Number(process.env.ROUNDS ?? 5);
@@ -17,23 +19,24 @@ const turnsPerRound = 3;
 const warmUpTurns = Number(process.env.WARM_UP ?? 30);
 const peer = 'peer';
 
-/** `visits`: of one turn. `plain` has HTTP/1.1 without TLS on kept connections, one balancer and no access log. */
+/** `visits`: of one turn. `plain` has HTTP/1.1 without TLS on kept connections, one balancer, no compression and no access log. */
 const cases = {
-  usual: { about: 'pages of 10 KB', copies: 1, visits: 100 },
-  large: { about: 'pages of 200 KB', copies: 20, visits: 32 },
-  plain: { about: 'pages of 10 KB over plain HTTP', copies: 1, visits: 100, isPlain: true },
+  usual: { about: 'pages of 95 KB', kb: 95, visits: 50, hasWaits: true },
+  medium: { about: 'pages of 30 KB', kb: 30, visits: 75 },
+  small: { about: 'pages of 10 KB', kb: 10, visits: 100 },
+  plain: { about: 'pages of 10 KB over plain HTTP', kb: 10, visits: 100, isPlain: true },
 };
 
-function listSides({ copies, isPlain }) {
-  const page = { APP: 'page', PAGE_COPIES: String(copies) };
+function listSides({ kb, isPlain }) {
+  const page = { APP: 'page', PAGE_KB: String(kb) };
   const env = { ...page, SESSIONS: 'memory' };
   const limpets = [['Limpet', null], ...copyOtherBuilds(appFile)].flatMap(([name, build]) => [
     [name, () => startLimpet(env, { build, flags: isPlain ? [] : siteFlags })],
     ...(isPlain ? [] : ['nginx', 'Caddy'])
-      .filter((proxy) => isSelected(proxy))
+      .filter((proxy) => process.env.SIDES?.split(',').includes(proxy))
       .map((proxy) => [`${proxy} before ${name}`, () => startBehind(proxy, env, { build })]),
   ]);
-  const settings = { ...peerSettings()['nginx+keepalive'], isSite: !isPlain };
+  const settings = isPlain ? peerSettings()['nginx+keepalive'] : sitePeer;
   return [
     ...limpets.filter(([name]) => name.includes(' before ') || isSelected('Limpet')),
     [peer, () => startPeer(settings, { env: page, tls: !isPlain })],
@@ -63,7 +66,9 @@ async function measureRounds(sides, runRound) {
     for (const [at, side] of sides.entries()) {
       const [workers, front, others] = spent(side).map((us, part) => (us - before[at][part]) / requests);
       const [rss, pss] = [residentMb, pssMb].map((read) => sum(side.front.map(read)));
-      results.get(side.name).push({ workers, front, others, all: workers + front + others, rss, pss });
+      const { bytes, responses } = side.agent?.received ?? {};
+      const sent = bytes / responses / 1_000;
+      results.get(side.name).push({ workers, front, others, all: workers + front + others, rss, pss, sent });
     }
   }
   return results;
@@ -101,28 +106,28 @@ function print(title, results) {
       name,
       ...['workers', 'front', 'others', 'all'].map((field) => `${percentile(valuesOf(field), 0.5).toFixed(0)} µs`),
       ...['rss', 'pss'].map((field) => `${percentile(valuesOf(field), 1).toFixed(0)} MB`),
+      Number.isNaN(all[0].sent) ? '' : `${all.at(-1).sent.toFixed(1)} KB`,
       `  ${median} (${least} to ${most})`,
     ];
   });
   console.log(`\n${title}: Node ${process.version}, medians of ${rounds} rounds, and the largest memory`);
-  const head = ['', 'workers', 'in front', 'others', 'all', 'front, RSS', 'front, Pss', '× the peer'];
+  const head = ['', 'workers', 'in front', 'others', 'all', 'front, RSS', 'front, Pss', 'body', '× the peer'];
   for (const [name, ...cells] of [head, ...rows])
     console.log(`  ${name.padEnd(44)}${cells.map((text) => text.padStart(12)).join('')}`);
 }
 
 export async function benchPage() {
-  for (const one of pick(cases, 'CASES').map((name) => cases[name])) {
+  for (const one of pick(cases, 'CASES', ['usual']).map((name) => cases[name])) {
     const sides = [];
     try {
       for (const [name, start] of shuffle(listSides(one))) {
         const setup = await start();
         const agent = one.isPlain ? undefined : new BrowserAgent();
-        sides.push({ name, ...setup, load: createLoad({ url: setup.url, agent }, users) });
+        sides.push({ name, ...setup, agent, load: createLoad({ url: setup.url, agent }, users) });
       }
-      await measure(
-        sides.sort((a, b) => a.name.localeCompare(b.name)),
-        one,
-      );
+      sides.sort((a, b) => a.name.localeCompare(b.name));
+      await measure(sides, one);
+      if (one.hasWaits && !process.env.FULL_ONLY) await measureWaits(sides);
     } finally {
       for (const { load, stop } of sides) {
         load.close();

@@ -1,17 +1,21 @@
-// A site with HTTPS as docs/production.md sets it up, and the peer with the same duties: TLS 1.3, HTTP/2 and an access log.
+// A site with HTTPS as docs/production.md sets it up, and the peer with the same duties: TLS 1.3, HTTP/2, compression and an access log.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nginxArguments, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { exchange } from '../cluster.mjs';
+import { peerSettings } from '../settings.mjs';
 import { asSiteServer, cert, key, tlsFlags } from '../stacks/proxies.mjs';
 import { ownClone, startLimpet } from '../stacks/setups.mjs';
 import { BrowserAgent, siteName } from './browser.mjs';
 
-const production = ['--preset', 'production', '--balancers', '2', '--health-path', '/healthz'];
+const production = ['--preset', 'production', '--compress', '--balancers', '2', '--health-path', '/healthz'];
 
 /** What `--domain` makes of the manual's command, but for `--server-names`, with which clients on loopback do not count as visitors. */
 export const siteFlags = [...production, ...tlsFlags, '--http2'];
+
+/** For `startPeer`: nginx as Debian installs it, with `keepalive` and with gzip for scripts too, and a Redis that saves to disk. */
+export const sitePeer = { ...peerSettings()['nginx+keepalive'], appendOnly: true, isSite: true };
 
 const manualFile = (name) => readFileSync(join(ownClone, 'docs/deploy', name), 'utf8');
 

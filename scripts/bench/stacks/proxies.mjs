@@ -58,11 +58,15 @@ const webSocketLocation = `location = /socket {
   proxy_pass http://nodes; proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
 }`;
 
-/** Gives a file of nginx what Debian's has on a server, which is a process for each core and an access log, and adds HTTP/2. */
+/** Debian's file has the first three. By itself, it compresses only HTML. */
+const siteLines =
+  'sendfile on; tcp_nopush on; gzip on; gzip_vary on; gzip_types text/css text/javascript application/javascript application/json;';
+
+/** Gives a file of nginx what Debian's has on a server, such as a process for each core and an access log. Adds HTTP/2, and gzip for scripts. */
 export const asSiteServer = (file) =>
   file
     .replace('worker_processes 1', 'worker_processes auto')
-    .replace('access_log off', 'access_log access.log')
+    .replace('access_log off;', `access_log access.log; ${siteLines}`)
     .replace(/(listen \S+ ssl);/, '$1 http2;');
 
 /** `perServer`: the parameters of each `server`. */

@@ -5,9 +5,14 @@ import type { Coding } from './negotiation.ts';
 /** The result of a call keeps its whole buffer alive while a slow client reads it. Text seldom needs a second one of this size. */
 const chunkSizeFor = (bytes: Buffer): number => constants.Z_MIN_CHUNK + (bytes.length >> 1);
 
+/** As small as nginx's gzip in half its time. Quality 1 saves a twentieth of the bytes, and needs 1 MB for each call. */
+const brotliParams = { [constants.BROTLI_PARAM_QUALITY]: 0 };
+/** One above nginx's, which makes up for the short history of a piece. */
+const gzipLevel = 2;
+
 export function compressWhole(coding: Coding, body: Buffer): Buffer {
   if (coding === 'gzip') return new GzipEncoder().end(body);
-  return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
+  return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: brotliParams });
 }
 
 const noBytes: Buffer = Buffer.alloc(0);
@@ -45,7 +50,7 @@ export class GzipEncoder {
     // For an empty buffer, crc32 may return 0 in place of the checksum so far.
     if (piece.length > 0) this.#checksum = crc32(piece, this.#checksum);
     this.#length += piece.length;
-    const options = { level: 1, finishFlush, dictionary: this.#history, chunkSize: chunkSizeFor(piece) };
+    const options = { level: gzipLevel, finishFlush, dictionary: this.#history, chunkSize: chunkSizeFor(piece) };
     const blocks = deflateRawSync(piece, options);
     const header = this.#header;
     this.#header = noBytes;
