@@ -1,7 +1,8 @@
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { download } from '../../packages/balancer/testing/decoding-client.ts';
 import { tableUnder } from '../house/markdown.ts';
 import { openBrowser } from '../support/browser.ts';
 import { Client } from '../support/client.ts';
@@ -297,3 +298,40 @@ test('keeps the chunks, server actions and links of open Next.js tabs working af
   await clickUntil(idle, 'cart', 'cart of one');
   expect(failures).toEqual([]);
 }, 900_000);
+
+test.each(frameworks.filter(({ app, output }) => app === 'astro' || (app === 'next' && output === undefined)))(
+  '--compress streams a page of $package to Chromium, which sees the cut at a kill',
+  async (framework) => {
+    const gate = join(temporaryFolder(), 'gate');
+    const env = { ...frameworkEnv, GATE: gate, NEXT_COMPRESS: 'off' };
+    const folder = await prepare(framework);
+    const cluster = await startCluster({ app: framework.start, folder, nodes: 1, flags: ['--compress'], env });
+    const browser = await openBrowser();
+    onTestFinished(() => browser.close());
+    const tab = await browser.newPage();
+    const url = `${cluster.url}/stream`;
+    const open = async (): Promise<void> => {
+      const response = await tab.goto(url, { waitUntil: 'commit' });
+      expect(await response?.headerValue('content-encoding')).toBe('gzip');
+      await tab.getByText('the first part').waitFor();
+    };
+    await open();
+    const failed = tab.waitForEvent('requestfailed', (request) => request.url() === url);
+    await cluster.kill('n1');
+    expect((await failed).failure()?.errorText).toBe('net::ERR_INCOMPLETE_CHUNKED_ENCODING');
+
+    await cluster.settled(120_000);
+    await open();
+    writeFileSync(gate, '');
+    await tab.getByText('the second part').waitFor();
+  },
+);
+
+test('--compress gives the reload of a file of Nitro its 304, although Nitro knows only the strong ETag', async () => {
+  const folder = await build('nitro', ['account.js'], 'mkdir public && seq 1000 > public/a.txt && nitro build');
+  const cluster = await startCluster({ app: '.output/server/index.mjs', folder, nodes: 1, flags: ['--compress'] });
+  const { coding, headers } = await download(`${cluster.url}/a.txt`);
+  const conditions = { 'if-none-match': headers.etag, 'if-modified-since': headers['last-modified'] };
+  const reload = await download(`${cluster.url}/a.txt`, { headers: conditions });
+  expect([coding, reload.status]).toEqual(['br', 304]);
+});
