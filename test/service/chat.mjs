@@ -1,8 +1,12 @@
-// An app for a browser, with a sign-in, an upload, an event stream and a WebSocket. Its page connects again by itself.
+// An app for a browser, with a sign-in, an upload, a download, an event stream, a WebSocket and a chat on socket.io. Its page connects again by itself.
 import { createHash } from 'node:crypto';
 import express from 'express';
 import session from 'express-session';
 import { WebSocketServer } from 'ws';
+
+// Only one host has socket.io.
+const socketIo = await import('socket.io').catch(() => null);
+const { limpetAdapter } = socketIo === null ? {} : await import('limpet/socket.io');
 
 const page = `<!doctype html><title>first</title>
 <form method="post" action="/in"><input name="user"><button id="in">Sign in</button></form>
@@ -17,6 +21,14 @@ const page = `<!doctype html><title>first</title>
   })();
 </script>`;
 
+/** Two people talk there: one by WebSocket, and one by long polling. */
+const room = `<!doctype html><script src="/socket.io/socket.io.js"></script>
+<script>
+  window.said = [];
+  window.people = ['websocket', 'polling'].map((transport) =>
+    io({ transports: [transport], forceNew: true }).on('say', (text) => said.push(transport + ' ' + text)));
+</script>`;
+
 const sessions = session({
   secret: 'only-for-this-test',
   resave: false,
@@ -27,6 +39,12 @@ const news = (req) => `first ${req.session.user} ${process.pid}`;
 
 const app = express().use(sessions);
 app.get('/', (_req, res) => res.send(page));
+app.get('/room', (_req, res) => res.send(room));
+app.post('/click', (req, res) => {
+  req.session.clicks = (req.session.clicks ?? 0) + 1;
+  res.send(`${req.session.user} ${req.session.clicks}`);
+});
+app.get('/download', (req, res) => res.send(Buffer.alloc(Number(req.query.bytes), 'download')));
 app.post('/in', express.urlencoded(), (req, res) => {
   req.session.user = req.body.user;
   res.redirect(303, '/');
@@ -43,7 +61,17 @@ app.get('/events', (req, res) => {
   res.on('close', () => clearInterval(timer));
 });
 
-const sockets = new WebSocketServer({ server: app.listen(process.env.PORT) });
+const server = app.listen(process.env.PORT);
+if (socketIo !== null) {
+  const io = new socketIo.Server(server, { adapter: limpetAdapter() });
+  io.on('connection', (socket) => socket.on('say', (text) => socket.broadcast.emit('say', text)));
+}
+
+const sockets = new WebSocketServer({ noServer: true });
+server.on('upgrade', (req, socket, head) => {
+  if (req.url === '/socket')
+    sockets.handleUpgrade(req, socket, head, (opened) => sockets.emit('connection', opened, req));
+});
 sockets.on('connection', (socket, req) => {
   const loaded = new Promise((resolve) => sessions(req, {}, resolve));
   socket.on('message', () => loaded.then(() => socket.send(news(req))));
