@@ -63,6 +63,9 @@ function relay(accepted: string, length: number | null = null): [CompressingDown
   return [down, client];
 }
 
+/** A full batch is sent in the turn after the one that has brought it. */
+const settle = (): Promise<void> => turn().then(() => turn());
+
 const text = readFileSync(new URL('../../DESIGN.md', import.meta.url));
 const sizes = fc.oneof(fc.nat(20), fc.nat(3_000), fc.integer({ min: 8_000, max: 8_400 }), fc.nat(70_000));
 /** Text that repeats earlier pieces, one byte many times, and bytes that do not shrink. */
@@ -74,7 +77,7 @@ const pieces = fc.oneof(
 const turns = fc.array(fc.array(pieces, { maxLength: 4 }), { minLength: 1, maxLength: 6 });
 const codings = fc.constantFrom('gzip, br', 'gzip', 'br', 'identity');
 
-test('every body, in any pieces, decodes to the same bytes, and to all that is written after each turn', async () => {
+test('every body, in any pieces, decodes to the same bytes, and to all that is written so far', async () => {
   const seen = new Set<string>();
   const property = fc.asyncProperty(turns, codings, fc.boolean(), async (batches, accepted, hasLength) => {
     const body = Buffer.concat(batches.flat());
@@ -82,12 +85,12 @@ test('every body, in any pieces, decodes to the same bytes, and to all that is w
     for (const [at, batch] of batches.entries()) {
       for (const piece of batch) down.write(piece);
       if (at === batches.length - 1) break;
-      await turn();
+      await settle();
       expect(client.status).toBe(200);
       expect(client.decode(true).equals(Buffer.concat(batches.slice(0, at + 1).flat()))).toBe(true);
     }
     down.end();
-    await turn();
+    await settle();
     const [coding, length] = [client.lines.first('content-encoding'), client.lines.first('content-length')];
     expect(client.decode().equals(body)).toBe(true);
     expect(client.ends).toEqual(['end']);
@@ -107,13 +110,22 @@ test('a body that is cut anywhere arrives that far, and its coding stays incompl
       for (const piece of batch) down.write(piece);
     }
     down.cut();
-    await turn();
+    await settle();
     expect(client.ends).toEqual(['cut']);
     expect(client.lines.has('content-length')).toBe(false);
     expect(client.decode(true).equals(Buffer.concat(batches.flat()))).toBe(true);
     if (client.bytes > 0) expect(() => client.decode()).toThrow('unexpected end of file');
   });
   await fc.assert(property);
+});
+
+test('a last piece without any memory leaves the checksum as it is', async () => {
+  const [down, client] = relay('gzip');
+  down.write(text);
+  await turn();
+  down.write(Buffer.from(new ArrayBuffer(0)));
+  down.end();
+  expect(client.decode().equals(text)).toBe(true);
 });
 
 test('lines of JSON that come one at a time shrink to less than half', async () => {
@@ -134,14 +146,27 @@ function countDrains(down: Downstream): { count: number } {
   return drains;
 }
 
-test('a fast upstream is paused after a full batch, until the next turn', async () => {
+test('a fast upstream is paused after a full batch, until that is sent', async () => {
   const [down, client] = relay('gzip');
   const drains = countDrains(down);
   expect([down.write(randomBytes(60_000)), down.write(randomBytes(60_000))]).toEqual([true, false]);
   client.listener?.drained?.();
   expect(drains.count).toBe(0);
-  await turn();
+  await settle();
   expect(drains.count).toBe(1);
+});
+
+test('many fast downloads share several turns in their order, and a short piece does not wait for them', async () => {
+  const downloads = Array.from({ length: 20 }, () => relay('gzip'));
+  for (const [down] of downloads) down.write(Buffer.alloc(100_000));
+  const [stream, reader] = relay('gzip');
+  stream.write(Buffer.from('word'));
+  await turn();
+  expect(String(reader.decode(true))).toBe('word');
+  for (const served of [8, 16, 20]) {
+    await turn();
+    expect(downloads.map(([, client]) => client.bytes > 0)).toEqual(downloads.map((_, at) => at < served));
+  }
 });
 
 test('a client without room pauses the upstream until it has drained', async () => {

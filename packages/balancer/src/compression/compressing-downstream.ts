@@ -6,6 +6,7 @@ import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { batchBytesMax, compressedBytesMin } from '../limits/limits.ts';
+import { BatchQueue } from './batch-queue.ts';
 import { compressWhole, GzipEncoder } from './encoders.ts';
 import {
   acceptedCodings,
@@ -26,6 +27,7 @@ type State =
   | { readonly kind: 'discarding'; readonly head: ResponseHead };
 
 const plain: State = { kind: 'plain' };
+const fullBatches = new BatchQueue();
 
 /**
  * Compresses a relayed response on its way to any other `Downstream`. What arrives in one turn of the event loop is one batch, which is
@@ -39,6 +41,7 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
   #state = plain;
   #batch: Buffer[] = [];
   #batchBytes = 0;
+  /** Null unless a batch or the head waits to be sent. */
   #turnEnd: NodeJS.Immediate | null = null;
   /** False from a refused write to the client until it has drained. */
   #hasRoom = true;
@@ -105,7 +108,7 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
     }
   }
 
-  /** A full batch pauses the upstream until the end of the turn, so that a fast download lets other requests go on. */
+  /** A full batch pauses the upstream until it is sent, so that fast downloads let other requests go on. */
   write(chunk: Buffer): boolean {
     if (this.#state.kind === 'plain') return this.#client.write(chunk);
     if (this.#state.kind === 'discarding') return true;
@@ -177,13 +180,17 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
   }
 
   #awaitTurnEnd(): void {
-    this.#turnEnd ??= setImmediate(() =>
-      runGuarded({ destroy: () => this.cut() }, () => {
-        this.#sendBatch();
-        if (this.#hasRoom) this.listener?.drained?.();
-      }),
-    );
+    this.#turnEnd ??= setImmediate(() => {
+      if (this.#batchBytes > batchBytesMax) fullBatches.add(this.#sendAndResume);
+      else this.#sendAndResume();
+    });
   }
+
+  readonly #sendAndResume = (): void =>
+    runGuarded({ destroy: () => this.cut() }, () => {
+      this.#sendBatch();
+      if (this.#hasRoom) this.listener?.drained?.();
+    });
 
   #sendBatch(): void {
     const batch = this.#takeBatch();
@@ -205,6 +212,7 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
   #takeBatch(): Buffer {
     const batch = this.#batch;
     if (this.#turnEnd !== null) clearImmediate(this.#turnEnd);
+    fullBatches.delete(this.#sendAndResume);
     this.#turnEnd = null;
     this.#batch = [];
     this.#batchBytes = 0;

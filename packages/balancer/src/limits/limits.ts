@@ -26,8 +26,10 @@ export const bodyBufferBytesMax = 64 * 1024 * 1024;
 export const bufferedBytesMax = 64 * 1024;
 /** A shorter body is not compressed: it fits into one packet as it is. */
 export const compressedBytesMin = 1024;
-/** Once more of a response than this waits to be compressed, no more of it is read in that turn of the event loop. */
+/** Once more of a response than this waits to be compressed, the batch is full, and no more of that response is read. */
 export const batchBytesMax = 64 * 1024;
+/** Full batches that are compressed in one turn of the event loop. Each takes about 2 ms. */
+export const fullBatchesPerTurn = 8;
 /** Requests that may wait for a connection to one member. Further ones get a 503. */
 export const queueMax = 1_024;
 /** Requests that may wait for one node under --node-requests. Further ones get a 503. */
