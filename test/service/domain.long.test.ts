@@ -283,6 +283,37 @@ describe('the end of HTTPS', () => {
   });
 });
 
+describe('a running service of 0.10.0 with --domain', () => {
+  const kept = appAt(host, '/srv/kept', 80);
+  const visit = (): Promise<string> => host.run('curl -fsS -m 60 -b ~/kept.jar -c ~/kept.jar https://site.test/');
+  const readNamesOfKept = (): Promise<string> =>
+    host.run('openssl x509 -noout -ext subjectAltName -in /etc/limpet/kept.https/site.pem | tail -n 1');
+  const readCertificate = async (): Promise<unknown> => [await host.run(servedSerial), await countOrders(host)];
+
+  test('keeps its sessions, its names and its certificate over an upgrade and the next install', async () => {
+    await kept.create('/srv/0.10.0.tgz');
+    await kept.run(
+      'npx limpet service install app.mjs --nodes 1 --admin-port 9194 --domain site.test --domain www.site.test',
+    );
+    expect(await visit()).toBe('visit 1');
+    const certificate = await readCertificate();
+    await kept.run(`npm install /srv/shop/${tarballName}\nsystemctl restart kept`);
+    const release = await host.until(`node -p "require('/var/lib/kept/limpet/cluster.json').release.version"`);
+    expect([`limpet-${release}.tgz`, await visit()]).toEqual([tarballName, 'visit 2']);
+    expect(await kept.run('npx limpet service install')).toContain('kept serves on https://site.test/');
+    expect([await visit(), await readCertificate()]).toEqual(['visit 3', certificate]);
+    expect(await host.run('curl -fsS https://www.site.test/secret')).toBe('private');
+  });
+
+  test('gets its renewal, can drop a name, and leaves no hook behind', async () => {
+    await renew(host, 'kept');
+    await kept.run('npx limpet service install --drop-domain www.site.test');
+    expect([await readNamesOfKept(), await visit()]).toEqual(['DNS:site.test', 'visit 4']);
+    await kept.run('npx limpet service uninstall');
+    expect(await host.run('ls /etc/letsencrypt/renewal-hooks/deploy')).toBe('');
+  });
+});
+
 describe("a service with a certificate of the owner's", () => {
   const own = appAt(host, '/srv/own', 80);
   const flags = 'app.mjs --nodes 1 --admin-port 9192 --host :: --port 443 --redirect-port 80';
