@@ -76,7 +76,7 @@ async function makePage() {
   const insert = database.prepare('INSERT INTO products VALUES (?, ?, ?, ?, abs(random() % 10000))');
   const prose = readProse();
   // The rest of a row's bytes are its markup and its escapes.
-  const length = Math.round((0.985 * 1_000 * Number(process.env.PAGE_KB ?? 10)) / 60) - 75;
+  const length = Math.round((0.99 * 1_000 * Number(process.env.PAGE_KB ?? 10)) / 60) - 75;
   for (let id = 0; id < 6_000; id += 1) {
     const from = (id * length) % (prose.length - length);
     insert.run(id, Math.floor(id / 60), `Product ${id}`, prose.slice(from, from + length));

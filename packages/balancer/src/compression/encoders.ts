@@ -2,8 +2,9 @@
 import { brotliCompressSync, constants, crc32, deflateRawSync } from 'node:zlib';
 import type { Coding } from './negotiation.ts';
 
-/** The result of a call keeps its whole buffer alive while a slow client reads it. Text seldom needs a second one of this size. */
-const chunkSizeFor = (bytes: Buffer): number => constants.Z_MIN_CHUNK + (bytes.length >> 1);
+/** A result that fits into one of zlib's buffers keeps all of it alive while a slow client reads. A longer one is copied to its exact size. */
+const chunkSizeFor = (bytes: Buffer): number =>
+  Math.min(constants.Z_MIN_CHUNK + (bytes.length >> 1), constants.Z_DEFAULT_CHUNK);
 
 /** As small as nginx's gzip in half its time. Quality 1 saves a twentieth of the bytes, and needs 1 MB for each call. */
 const brotliParams = { [constants.BROTLI_PARAM_QUALITY]: 0 };
