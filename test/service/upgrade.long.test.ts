@@ -51,7 +51,8 @@ describe('a site with --domain', () => {
     await startAuthority(host);
     await chat.create(former);
     host.write('/srv/chat/app.mjs', readFileSync(new URL('chat.mjs', import.meta.url), 'utf8'));
-    const flags = '--domain chat.test --preset production --nodes 2 --drain-time 2s --stop-timeout 5m';
+    const flags =
+      '--domain chat.test --preset production --admin-port 8091 --nodes 2 --drain-time 2s --stop-timeout 5m';
     await chat.run(`${acceptTerms}\nnpx limpet service install app.mjs ${flags}\n${installNew}`);
     expect(await host.run('limpet status')).toContain(`To change to Limpet ${version}, run: limpet upgrade`);
 
@@ -71,18 +72,23 @@ describe('a site with --domain', () => {
       return answers;
     })()`);
     await host.run(`${curl} -d user=bob https://chat.test/in`);
-    const curls = host.run(
-      `until [ -e /run/over ]; do ${curl} -X PUT -d a https://chat.test/upload 2>&1; echo; sleep 0.1; done`,
-    );
+    // 0.10.0 sends GOAWAY also to a client in its handshake. A browser then connects again, but Debian 12's curl fails. So HTTP/2 comes second.
+    const click = `${curl} $([ -e /run/upgraded ] || echo --http1.1) -X PUT -d a https://chat.test/upload`;
+    const curls = host.run(`until [ -e /run/over ]; do ${click} 2>&1; echo; sleep 0.1; done`);
     // It ends only when the new balancers accept.
     const body = "until journalctl -u chat | grep 'new balancers accept'; do echo a; sleep 0.5; done; sleep 3";
     const slow = host.run(`{ ${body}; } | curl -fsS -T - https://chat.test/upload`);
     await host.until(`[ $(ss -Htn state established dport = :443 | wc -l) -ge 3 ]`);
 
-    const output = await upgrade('chat').finally(() =>
-      Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]),
-    );
-    expect(output).toContain(`from Limpet 0.10.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`);
+    try {
+      expect(await upgrade('chat')).toContain(
+        `from Limpet 0.10.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+      );
+      await host.run('touch /run/upgraded');
+      await upgrade('chat');
+    } finally {
+      await Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]);
+    }
     expect(await slow).toMatch(/^undefined 1 /);
     for (const [user, answers] of Object.entries({ ann: await clicks, bob: (await curls).split('\n') })) {
       expect(answers.length).toBeGreaterThan(10);
@@ -216,7 +222,7 @@ describe('an upgrade that cannot go on', () => {
     await expectSession();
     await blog.run('limpet canary start app.mjs');
     expect(await refusal()).toContain('the canary v2 runs');
-    await blog.run('limpet canary stop v2');
+    await blog.run('limpet canary recall v2');
     const deploy = blog.run(
       "limpet deploy --over 10m --test 'touch /run/testing; until [ -e /run/tested ]; do sleep 0.2; done'",
     );

@@ -30,7 +30,9 @@ export function findUnfinished(
   if (rollout !== null)
     return `users are moving from ${rollout.from} to ${rollout.to}: wait until that deploy or rollback has ended`;
   const canary = versions.slice(1).find(({ keptUntilMs }) => keptUntilMs === null)?.name;
-  return canary === undefined ? null : `the canary ${canary} runs: first promote it or stop it, with limpet canary`;
+  return canary === undefined
+    ? null
+    : `the canary ${canary} runs: first run limpet canary promote ${canary}, or limpet canary recall ${canary}`;
 }
 
 const findOwnUnfinished = (cluster: ClusterContext): string | null =>
