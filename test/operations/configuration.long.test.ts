@@ -51,7 +51,7 @@ pools:
 
   writeFileSync(join(folder, 'limpet.config.yaml'), 'pools:\n  old: { upstream: {} }\n');
   const refused = await runLimpet(['reload'], { folder });
-  expect(refused.code).toBe(1);
+  expect(refused.code).toBe(2);
   expect(refused.stderr).toContain('"pools.old.upstream" in ');
   expect(await respond('/old')).toBe('new');
 });

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
@@ -61,18 +63,19 @@ test('reports how much of a drain is left, and gives each node its share when 4 
 test('the command that kills a node gets its response although the node is already stopping', async () => {
   const cluster = await startCluster({ nodes: 2, flags: ['--drain-time', '10m'] });
   const url = new URL('/echo', cluster.url).href.replace(/^http/, 'ws');
-  for (let at = 0; at < 12; at += 1) {
-    const socket = new WebSocket(url);
-    await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
-  }
+  const sockets = Array.from({ length: 24 }, () => new WebSocket(url));
+  await Promise.all(sockets.map((socket) => once(socket, 'open')));
+  const pid = Number((await cluster.status()).nodes.find(({ id }) => id === 'n2')?.pid);
   const restart = operate(cluster, 'restart', 'n2');
   await waitUntil(async () => !(await cluster.status()).ring.includes('n2'), { what: 'n2 to leave' });
-  const kill = ['kill', 'n2', '--signal', 'TERM', '--run-dir', cluster.runDir];
-  // The worker leaves in order, so there is no failover to report.
-  expect(await runLimpet(kill, { timeoutMs: 25_000 })).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('LIMPET_NODE_DOWN'),
-  });
+  // The worker must leave after the signal has come, and a stopped process shows that as pending.
+  process.kill(pid, 'SIGSTOP');
+  const killed = runLimpet(['kill', 'n2', '--signal', 'TERM', '--run-dir', cluster.runDir], { timeoutMs: 60_000 });
+  await waitUntil(() => /^ShdPnd:.*[4-7c-f]\w{3}$/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')));
+  for (const socket of sockets) socket.terminate();
+  process.kill(pid, 'SIGCONT');
+  // It leaves in order, so there is no failover to report.
+  expect(await killed).toMatchObject({ code: 1, stderr: expect.stringContaining('LIMPET_NODE_DOWN') });
   await restart;
   expect((await cluster.settled()).nodes.map(({ id, health }) => [id, health])).toEqual([
     ['n1', 'alive'],
