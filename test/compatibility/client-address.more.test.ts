@@ -68,9 +68,9 @@ describe("an app with SvelteKit's ADDRESS_HEADER", () => {
   test.each([[['X-Forwarded-For']], [['x-forwarded-for', '2']], [['X-Real-IP']]])(
     'passes the check of --ready-path with %j',
     async (args) => {
-      const worker = await startApp('forwarded-address.cjs', { args, welcome: { readyPath: '/' } });
+      const worker = await startApp('starting/forwarded-address.cjs', { args, welcome: { readyPath: '/' } });
       const result = await waitUntil(() => worker.messages.find(({ kind }) => ['ready', 'not-ready'].includes(kind)));
-      expect(result.kind).toBe('ready');
+      expect(result?.kind).toBe('ready');
     },
   );
 
@@ -78,7 +78,7 @@ describe("an app with SvelteKit's ADDRESS_HEADER", () => {
     ['1', '192.0.2.7', '192.0.2.7, 10.0.0.5'],
     ['2', '192.0.2.7, 10.0.0.5', '192.0.2.7, 10.0.0.4, 10.0.0.5'],
   ])('is warned once, and only of an address more than its XFF_DEPTH of %s', async (depth, right, longer) => {
-    const worker = await serveApp('forwarded-address.cjs', { args: ['X-Forwarded-For', depth] });
+    const worker = await serveApp('starting/forwarded-address.cjs', { args: ['X-Forwarded-For', depth] });
     const warningsAfter = async (chain: string, sequence: number): Promise<readonly string[] | undefined> => {
       await worker.ask('/', { headers: { 'x-forwarded-for': chain } });
       // The reply follows any warning on the same link.

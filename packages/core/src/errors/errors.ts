@@ -122,13 +122,7 @@ export const errorTable = {
     status: 500,
     text: 'session attribute "{path}" holds {what}, which cannot be copied to another node: store plain data instead',
   },
-  LIMPET_DEADLINE: {
-    fault: 'cluster',
-    retryable: true,
-    status: 504,
-    text: 'no answer within {ms} ms: {what}',
-    textWithoutMs: 'no answer in time: {what}',
-  },
+  LIMPET_DEADLINE: { fault: 'cluster', retryable: true, status: 504, text: 'no answer within {ms} ms: {what}' },
   LIMPET_TWO_COPIES: {
     fault: 'operator',
     retryable: false,
@@ -470,8 +464,8 @@ export class LimpetError extends Error {
   status: number;
 
   constructor(code: ErrorCode, detail: Readonly<Record<string, string | number>> = {}, cause?: unknown) {
-    const entry: ErrorEntry = errorTable[code];
-    const text = detail.ms === undefined ? (entry.textWithoutMs ?? entry.text) : entry.text;
+    const isLimitUnknown = code === 'LIMPET_DEADLINE' && detail.ms === undefined;
+    const text: string = isLimitUnknown ? 'no answer in time: {what}' : errorTable[code].text;
     super(
       text.replace(/\{(\w+)\}/g, (_, name: string) => String(detail[name] ?? `{${name}}`)),
       cause === undefined ? undefined : { cause },

@@ -6,8 +6,6 @@ export interface ErrorEntry {
   readonly status: number | null;
   /** What happened, to what, with which value, and what to do. */
   readonly text: string;
-  /** Replaces `text` where the time limit is not known. */
-  readonly textWithoutMs?: string;
 }
 
 /** Errors for requests that are invalid or exceed a limit. */

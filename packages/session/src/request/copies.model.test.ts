@@ -71,7 +71,7 @@ const mutants: readonly (readonly [fault: string, replacement: Replacement, site
     'gives the original to its first reader',
     ['originals.ts', 'reading.original === null ? value : copyTree(reading.original)', 'value'],
   ],
-  ['keeps the snapshot after a commit', ['shared-attributes.ts', 'slot.own = slot.candidate ?? bytes;', '']],
+  ['keeps the snapshot after a commit', ['attribute-slot.ts', 'this.#baseline = this.#nextBaseline ?? bytes;', '']],
   [
     "keeps the snapshot after a store's shared object is saved",
     ['values.ts', 'known.read.bytes === known.bytes', 'true'],
