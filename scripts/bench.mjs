@@ -3,21 +3,17 @@
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
-import { benchAfterKill, benchDeploy } from './bench/after-kill.mjs';
-import { benchBlocks } from './bench/crowds/blocks.mjs';
+import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchCrowd } from './bench/crowds/crowd.mjs';
-import { benchOverload } from './bench/crowds/overload.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchSessionLog } from './bench/session-log.mjs';
 import { benchPage } from './bench/site/page.mjs';
 import { benchQuiet } from './bench/stacks/quiet.mjs';
-import { benchRestart } from './bench/stacks/restart.mjs';
-import { benchSizes, benchStack, benchWrite } from './bench/stacks/stack.mjs';
+import { benchSizes, benchWrite } from './bench/stacks/stack.mjs';
 
 /** A benchmark stays only while a page cites its figures, or while it guards the path of every request. */
 const parts = {
   page: benchPage,
-  stack: benchStack,
   write: benchWrite,
   sizes: benchSizes,
   express: benchExpress,
@@ -25,11 +21,7 @@ const parts = {
   upgrade: async () => (await tsImport('./bench/upgrade.mjs', import.meta.url)).benchUpgrade(),
   survival: async () => (await tsImport('./bench/survival/survival.mjs', import.meta.url)).benchSurvival(),
   'after-kill': benchAfterKill,
-  deploy: benchDeploy,
-  restart: benchRestart,
   crowd: benchCrowd,
-  overload: benchOverload,
-  blocks: benchBlocks,
   quiet: benchQuiet,
   'session-log': benchSessionLog,
 };

@@ -30,7 +30,7 @@ export default {
         'vitest.config.ts',
         'scripts/*.{ts,mjs}',
         'scripts/analysis/coverage.mjs',
-        'scripts/bench/**/{survival,*app}.mjs',
+        'scripts/bench/**/{survival,upgrade,*app}.mjs',
         'scripts/checks/audit.mjs',
         'test/**/*.test.ts',
         'test/{sim/main,sim/mutants/loader,operator/install,service/prepare,http/streams/upstream}.ts',

@@ -3,7 +3,6 @@
 // the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, USERS, SHARES, RATE and SIDES change what is measured.
 import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
@@ -46,11 +45,7 @@ async function startOwn(build) {
     process.kill(cluster.workers[at], 'SIGKILL');
     return until((status) => status.settled && status.nodes.every(({ health }) => health === 'alive'));
   };
-  const deploy = async () => {
-    await cluster.command('deploy', build === null ? file : join(build, 'app.mjs'));
-    await until((status) => status.settled && status.nodes.length === nodes);
-  };
-  return { url: cluster.url, workers: cluster.workers, kill, deploy, stop: cluster.stop };
+  return { url: cluster.url, workers: cluster.workers, kill, stop: cluster.stop };
 }
 
 /** A killed process is started again at once, as by pm2. */
@@ -139,7 +134,7 @@ async function measureAround({ url, users, agent, capacity, workers }, rate, act
   const costOf = ({ fromMs, toMs, us }) =>
     us / took.filter(({ due, ms }) => due + ms >= fromMs && due + ms < toMs).length;
   return {
-    cost: survivors.length === 0 ? null : costOf(cpuAfter) / costOf(cpuBefore),
+    cost: costOf(cpuAfter) / costOf(cpuBefore),
     slowest: Math.max(death, later),
     slow,
     opened,
@@ -153,10 +148,10 @@ async function measureAround({ url, users, agent, capacity, workers }, rate, act
   };
 }
 
-async function compare(event, sides, act, survivorsOf = () => []) {
+export async function benchAfterKill() {
   const { RATE } = process.env;
   const limpets = [['Limpet', null], ...copyOtherBuilds(file)].map(([name, build]) => [name, () => startOwn(build)]);
-  const starts = [...limpets, ...sides].filter(([name]) => isSelected(name));
+  const starts = [...limpets, ['peer', startKillablePeer]].filter(([name]) => isSelected(name));
   for (const share of RATE ? [null] : shares) {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
     for (let round = 0; round < kills; round += 1) {
@@ -164,26 +159,17 @@ async function compare(event, sides, act, survivorsOf = () => []) {
       let rate = RATE ? Number(RATE) : null;
       const measure = (side) => {
         rate ??= share * side.capacity;
-        return measureAround(side, rate, () => act(side, round), survivorsOf(side, round));
+        return measureAround(side, rate, () => side.kill(round % nodes), side.workers.toSpliced(round % nodes, 1));
       };
       for (const [at, [, start]] of starts.entries()) results[at].rounds.push(await withFresh(start, measure));
       const figures = results.map(({ name, rounds }) => `${name} ${ms(rounds[round].slowest)}`);
       console.error(`round ${round + 1} of ${kills}: ${figures.join(', ')}`);
     }
-    print(event, results, RATE ? `${RATE} clicks/s` : `${share} of the first side's capacity`);
+    print(results, RATE ? `${RATE} clicks/s` : `${share} of the first side's capacity`);
   }
 }
 
-export const benchAfterKill = () =>
-  compare(
-    'the first kill',
-    [['peer', startKillablePeer]],
-    (side, round) => side.kill(round % nodes),
-    ({ workers }, round) => workers.toSpliced(round % nodes, 1),
-  );
-export const benchDeploy = () => compare('a deploy', [], (side) => side.deploy());
-
-function print(event, sides, load) {
+function print(sides, load) {
   const describe = ({ rounds }, figure, show = ms, showEach = Math.round) => {
     const values = rounds.map((round) => round[figure]);
     return `${show(percentile(values, 0.5))} (${values.map(showEach).join(' ')})`;
@@ -195,19 +181,15 @@ function print(event, sides, load) {
     ['  later', describe(side, 'later')],
     ['  in the 3 s before', describe(side, 'before')],
     ...(cutMs !== null || side.name === 'peer' ? [] : [['  until all users have moved', describe(side, 'overMs')]]),
-    ...(side.rounds[0].cost === null
-      ? []
-      : [
-          ["  survivors' CPU time for a click, times before", describe(side, 'cost', ratio, ratio)],
-          [`  survivors' further connections after ${costMs} ms`, describe(side, 'opened', String)],
-        ]),
+    ["  survivors' CPU time for a click, times before", describe(side, 'cost', ratio, ratio)],
+    [`  survivors' further connections after ${costMs} ms`, describe(side, 'opened', String)],
     [`  clicks over ${slowMs} ms`, describe(side, 'slow', String)],
     ['  clicks a second', side.rounds.map(({ rate }) => Math.round(rate)).join(' ')],
     ['  capacity', side.rounds.map(({ capacity }) => Math.round(capacity)).join(' ')],
     ['  failed clicks', side.rounds.map(({ failed }) => failed).join(' ')],
   ]);
   printTable(
-    `slowest click ${cutMs === null ? '' : `in the ${cutMs} ms `}after ${event}, Node ${process.version}, ${nodes} nodes, ${sessions} users, ${load}: median (each cluster)`,
+    `slowest click ${cutMs === null ? '' : `in the ${cutMs} ms `}after the first kill, Node ${process.version}, ${nodes} nodes, ${sessions} users, ${load}: median (each cluster)`,
     rows,
   );
 }

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 async function makeSessions() {
@@ -101,6 +102,15 @@ async function storeSessions({ sessionStore: store, session: { cookie }, params 
   res.end();
 }
 
+/** Two requests that are sent together and take this long overlap, even on a busy machine. */
+const slowMs = 200;
+
+async function setAttribute({ session, params }, res) {
+  await sleep(slowMs);
+  session[params.name] = true;
+  res.json({});
+}
+
 async function makeExpress() {
   const { default: express } = await import('express');
   const app = express();
@@ -110,6 +120,8 @@ async function makeExpress() {
   if (process.env.APP === 'page') {
     const script = fileURLToPath(import.meta.resolve('axe-core/axe.min.js'));
     app.get('/script.js', (_, res) => res.sendFile(script, { dotfiles: 'allow' }));
+    app.post('/attributes/:name', setAttribute);
+    app.get('/attributes', (req, res) => res.json(Object.keys(req.session)));
   }
   return app.post('/stored/:count', storeSessions);
 }

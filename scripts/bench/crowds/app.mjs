@@ -1,4 +1,4 @@
-// An unchanged Express app. A page waits `wait` ms, as for a database, and then keeps the processor busy for `cpu` ms.
+// An unchanged Express app. A page keeps the processor busy for `cpu` ms.
 import express from 'express';
 import session from 'express-session';
 import { WebSocketServer } from 'ws';
@@ -12,12 +12,8 @@ const store = process.env.SESSIONS === 'redis' ? await openRedis() : undefined;
 const app = express();
 app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID', store }));
 app.all('/page', ({ query }, res) => {
-  const render = () => {
-    for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );
-    res.send('page');
-  };
-  if (query.wait === undefined) render();
-  else setTimeout(render, Number(query.wait));
+  for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );
+  res.send('page');
 });
 app.all('/', (req, res) => req.resume().on('end', () => res.send('ok')));
 const server = app.listen(process.env.SOCKET ?? process.env.PORT, () => process.send?.(server.address()));

@@ -1,15 +1,10 @@
 // A client that costs little, because it shares the processors with what it measures. It expects small responses with a Content-Length.
-import net from 'node:net';
 import tls from 'node:tls';
 import { secureContext } from '../site/browser.mjs';
 
-/** Each connection with TLS makes a full handshake, as that of a new visitor does. */
-function connect({ protocol, port }) {
-  const place = { port: Number(port), host: '127.0.0.1' };
-  return protocol === 'https:'
-    ? tls.connect({ ...place, secureContext, rejectUnauthorized: false })
-    : net.connect(place);
-}
+/** Each connection makes a full handshake, as that of a new visitor does. */
+const connect = ({ port }) =>
+  tls.connect({ port: Number(port), host: '127.0.0.1', secureContext, rejectUnauthorized: false });
 
 export class Connection {
   #socket;

@@ -4,12 +4,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countOpenFiles, percentile, printTable } from '../cluster.mjs';
 import { Connection, clickFor, signIn } from './client.mjs';
-import { measureSides, selectCases } from './sides.mjs';
+import { measureSides } from './sides.mjs';
 
-const cases = {
-  usual: { about: '500 users, pages of 1 ms', users: 500, query: 'cpu=1' },
-  tls: { about: '500 users, pages of 1 ms, with TLS', users: 500, query: 'cpu=1', tls: true },
-};
+const [users, page] = [500, '/page?cpu=1'];
 
 const upgrade =
   'connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n';
@@ -34,13 +31,13 @@ async function visitFor(url, cookies) {
   return Promise.all(visits);
 }
 
-async function measure(url, workers, { users, query }) {
+async function measure(url, workers) {
   const cookies = await signIn(url, users);
   // The site has been serving, so its code is compiled.
-  await clickFor(url, cookies.slice(0, 16), `/page?${query}`, 3_000);
+  await clickFor(url, cookies.slice(0, 16), page, 3_000);
   const filesBefore = countOpenFiles(workers);
   const opened = sleep(forMs / 2).then(() => countOpenFiles(workers) - filesBefore);
-  const load = Promise.all([clickFor(url, cookies, `/page?${query}`, forMs), visitFor(url, cookies)]);
+  const load = Promise.all([clickFor(url, cookies, page, forMs), visitFor(url, cookies)]);
   const result = await Promise.race([load, sleep(forMs + hangMs, null, { ref: false })]);
   if (result === null) {
     await Promise.race([load, sleep(1_000)]);
@@ -61,9 +58,8 @@ export async function benchCrowd() {
   const head = ['slowest, ms', 'fair, ms', 'ratio', 'clicks/s', 'failed', 'others, ms', 'connections']
     .map(column)
     .join('');
-  for (const [, load] of selectCases(cases))
-    printTable(`a crowd, Node ${process.version}, 2 workers: ${load.about}`, [
-      ['', head],
-      ...(await measureSides((url, workers) => measure(url, workers, load), load)),
-    ]);
+  printTable(`a crowd with HTTPS, Node ${process.version}, 2 workers: ${users} users, pages of 1 ms`, [
+    ['', head],
+    ...(await measureSides(measure)),
+  ]);
 }

@@ -1,13 +1,15 @@
-// An ordinary page on a site with HTTPS: the wait for it in Chromium, and its CPU time at full load and at a third of it. It needs Node 22.13
-// or later. CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
+// An ordinary page on a site with HTTPS: its CPU time at full load and at a third of it, the wait for it in Chromium, and overlapping
+// changes. It needs Node 22.13 or later.
+// CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
 // those versions of Limpet. Name this clone there to see the noise.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuOf, percentile, pssMb, residentMb } from '../cluster.mjs';
+import { cpuOf, percentile, printTable, pssMb, residentMb } from '../cluster.mjs';
 import { copyOtherBuilds, isSelected, pick } from '../selection.mjs';
 import { peerSettings } from '../settings.mjs';
 import { appFile, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
 import { BrowserAgent, requestsPerVisit } from './browser.mjs';
+import { measureOverlap } from './overlap.mjs';
 import { siteFlags, sitePeer, startBehind } from './sides.mjs';
 import { measureWaits } from './wait.mjs';
 
@@ -17,11 +19,12 @@ const rounds = Number(process.env.ROUNDS ?? 5);
 const turnsPerRound = 3;
 /** V8 compiles a balancer's code until it has served about 15,000 requests. */
 const warmUpTurns = Number(process.env.WARM_UP ?? 30);
+const overlappingUsers = 200;
 const peer = 'peer';
 
 /** `visits`: of one turn. `plain` has HTTP/1.1 without TLS on kept connections, one balancer, no compression and no access log. */
 const cases = {
-  usual: { about: 'pages of 95 KB', kb: 95, visits: 50, hasWaits: true },
+  usual: { about: 'pages of 95 KB', kb: 95, visits: 50, isMain: true },
   medium: { about: 'pages of 30 KB', kb: 30, visits: 75 },
   small: { about: 'pages of 10 KB', kb: 10, visits: 100 },
   plain: { about: 'pages of 10 KB over plain HTTP', kb: 10, visits: 100, isPlain: true },
@@ -36,7 +39,7 @@ function listSides({ kb, isPlain }) {
       .filter((proxy) => process.env.SIDES?.split(',').includes(proxy))
       .map((proxy) => [`${proxy} before ${name}`, () => startBehind(proxy, env, { build })]),
   ]);
-  const settings = isPlain ? peerSettings()['nginx+keepalive'] : sitePeer;
+  const settings = isPlain ? peerSettings['nginx+keepalive'] : sitePeer;
   return [
     ...limpets.filter(([name]) => name.includes(' before ') || isSelected('Limpet')),
     [peer, () => startPeer(settings, { env: page, tls: !isPlain })],
@@ -127,7 +130,11 @@ export async function benchPage() {
       }
       sides.sort((a, b) => a.name.localeCompare(b.name));
       await measure(sides, one);
-      if (one.hasWaits && !process.env.FULL_ONLY) await measureWaits(sides);
+      if (!one.isMain || process.env.FULL_ONLY) continue;
+      await measureWaits(sides);
+      const losers = [];
+      for (const side of sides) losers.push([side.name, await measureOverlap(side, overlappingUsers)]);
+      printTable(`users who lose one of two overlapping changes, of ${overlappingUsers}`, losers);
     } finally {
       for (const { load, stop } of sides) {
         load.close();

@@ -15,7 +15,7 @@ const production = ['--preset', 'production', '--compress', '--balancers', '2', 
 export const siteFlags = [...production, ...tlsFlags, '--http2'];
 
 /** For `startPeer`: nginx as Debian installs it, with `keepalive` and with gzip for scripts too, and a Redis that saves to disk. */
-export const sitePeer = { ...peerSettings()['nginx+keepalive'], appendOnly: true, isSite: true };
+export const sitePeer = { ...peerSettings['nginx+keepalive'], appendOnly: true, isSite: true };
 
 const manualFile = (name) => readFileSync(join(ownClone, 'docs/deploy', name), 'utf8');
 

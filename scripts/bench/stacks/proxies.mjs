@@ -1,6 +1,6 @@
-// Starts nginx or HAProxy, with round robin, in front of several processes of an app.
+// Starts nginx, with round robin, in front of several processes of an app.
 import { execFileSync, fork, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -80,51 +80,30 @@ const nginxConfiguration = (port, backends, tls, { keepAlive = true, perServer =
   return isSite ? asSiteServer(whole) : whole;
 };
 
-/** `lines`: further settings of the backend. */
-const haproxyFile = (port, backends, tls, { lines }) => `
-global
-  nbthread 1
-  maxconn 8192
-defaults
-  mode http
-  option forwardfor
-  timeout connect 5s
-  timeout client 60s
-  timeout server 60s
-frontend clients
-  bind 127.0.0.1:${port}${tls ? ' ssl crt both.pem' : ''}
-  default_backend nodes
-backend nodes
-  balance roundrobin
-  ${lines.join('\n  ')}
-  ${backends.map(({ address }, at) => `server n${at} unix@${address} pool-max-conn ${keptOpen}`).join('\n  ')}
-`;
-
-/** The result is null if the program is not installed. */
-const startServer = (command, flags, fileFor) => async (tls, app, settings) => {
+/** The result is null if nginx is not installed. */
+export async function startNginx(tls, app, settings) {
   try {
-    execFileSync(command, ['-v'], { stdio: 'ignore' });
+    execFileSync('nginx', ['-v'], { stdio: 'ignore' });
   } catch {
     return null;
   }
   const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
   const backends = await startBackends(folder, app);
   const port = await freePort();
-  writeFileSync(join(folder, 'configuration'), fileFor(port, backends, tls, settings));
-  writeFileSync(join(folder, 'both.pem'), `${readFileSync(cert)}\n${readFileSync(key)}`, { mode: 0o600 });
-  const child = spawn(command, flags, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
+  writeFileSync(join(folder, 'configuration'), nginxConfiguration(port, backends, tls, settings));
+  const child = spawn('nginx', nginxArguments('configuration'), {
+    cwd: folder,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   await listening(port);
   // nginx listens before it has started the process that serves.
   await exchange(new URL(`${tls ? 'https' : 'http'}://127.0.0.1:${port}/`), { agent: agentFor(tls) });
   const pids = [child.pid, ...childrenOf(child.pid)];
   return { port, pids, backends, stop: () => stopAll(child, backends, folder) };
-};
+}
 
 async function stopAll(proxy, backends, folder) {
   const all = [proxy, ...backends.map(({ child }) => child)];
   await Promise.all(all.map((child) => new Promise((resolve) => child.once('exit', resolve) && child.kill())));
   rmSync(folder, { recursive: true, force: true });
 }
-
-export const startNginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
-export const startHaproxy = startServer('haproxy', ['-db', '-f', 'configuration'], haproxyFile);

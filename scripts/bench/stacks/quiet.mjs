@@ -21,11 +21,11 @@ const peakSampleMs = 1_000;
 
 const peerName = 'nginx+limit';
 const starts = {
-  'Limpet+limit': () => startLimpet({ SESSIONS: 'memory' }, { nodes, flags: limitFlags() }),
+  'Limpet+limit': () => startLimpet({ SESSIONS: 'memory' }, { nodes, flags: limitFlags }),
   ...(process.env.BEFORE && {
     'Limpet before': () => startLimpet({ SESSIONS: 'memory' }, { nodes, build: copyBuild(process.env.BEFORE) }),
   }),
-  [peerName]: () => startPeer(peerSettings()[peerName], { nodes }),
+  [peerName]: () => startPeer(peerSettings[peerName], { nodes }),
 };
 
 async function fill({ url, load }, sessions) {

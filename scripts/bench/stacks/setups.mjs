@@ -1,13 +1,12 @@
 // The stacks that the benchmarks compare. Each runs session-app.mjs, and has a `url`, a `stop`, and the pids of its `workers`, of the proxy in
 // `front`, and of the `others`.
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../cluster.mjs';
 import { startRedis } from '../redis.mjs';
+import { startNginx } from './proxies.mjs';
 
 export const ownClone = fileURLToPath(new URL('../../../', import.meta.url));
 export const appFile = join(ownClone, 'scripts/bench/session-app.mjs');
@@ -55,32 +54,14 @@ async function withRedis(start, options) {
 }
 
 /** A proxy with `settings` from settings.mjs. `backends` run with `appEnv`. */
-export function startPeer(
-  { start, appendOnly, ...settings },
-  { env = {}, file = appFile, nodes = 2, tls = false } = {},
-) {
+export function startPeer({ appendOnly, ...settings }, { env = {}, file = appFile, nodes = 2, tls = false } = {}) {
   const startProxy = async (redis) => {
     const appEnv = { ...env, ...redis };
-    const proxy = await start(tls, { file, env: appEnv, nodes }, settings);
-    if (proxy === null) throw new Error('this benchmark needs nginx and haproxy');
+    const proxy = await startNginx(tls, { file, env: appEnv, nodes }, settings);
+    if (proxy === null) throw new Error('this benchmark needs nginx');
     const { port, stop, pids: front, backends } = proxy;
     const workers = backends.map(({ child }) => child.pid);
     return { url: `${tls ? 'https' : 'http'}://127.0.0.1:${port}`, stop, workers, front, backends, appEnv };
   };
   return withRedis(startProxy, { appendOnly });
 }
-
-async function forkNodeCluster(env, file) {
-  const child = fork(new URL('cluster-app.mjs', import.meta.url), [file], {
-    env: { ...process.env, ...env, PORT: '0' },
-  });
-  const [{ port, workers }] = await once(child, 'message');
-  const stop = () => {
-    // A worker with a long backlog would go on for a while, and disturb the next measurement.
-    for (const pid of [...workers, child.pid]) process.kill(pid, 'SIGKILL');
-  };
-  return { url: `http://127.0.0.1:${port}`, stop, workers, front: [child.pid] };
-}
-
-export const startNodeCluster = (env = {}, file = appFile) =>
-  withRedis((redis) => forkNodeCluster({ ...env, ...redis }, file), { appendOnly: true });

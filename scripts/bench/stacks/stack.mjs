@@ -5,12 +5,12 @@ import { cpuOf, percentile, residentMb } from '../cluster.mjs';
 import { pick } from '../selection.mjs';
 import { limitFlags, peerSettings } from '../settings.mjs';
 import { createLoad } from '../write-load.mjs';
-import { copyBuild, startLimpet, startNodeCluster, startPeer } from './setups.mjs';
+import { copyBuild, startLimpet, startPeer } from './setups.mjs';
 
 const users = Number(process.env.USERS ?? 1_000);
 const rounds = Number(process.env.ROUNDS ?? 5);
 const requests = Number(process.env.REQUESTS ?? 6_000);
-const [connections, rate, rateMs] = [32, 500, 3_000];
+const connections = 32;
 /** The length of a round in which all setups run at the same time. */
 const steadyRoundMs = 10_000;
 /** Work that follows a response counts too, such as the other workers' reading of the log. */
@@ -20,13 +20,8 @@ const [peopleRate, pageGapMs] = [100, 30_000];
 const peopleWarmUp = 6_000;
 const [turnsPerRound, warmUpTurns] = [6, 30];
 
-/** Each runs one round, and resolves with the number of its requests. */
+/** It runs one round, and resolves with the number of its requests. */
 const writes = { 'full load, writes only': (load) => load.run(requests, connections, 1) };
-const allLoads = {
-  'full load, one write in ten': (load) => load.run(requests, connections, 10),
-  ...writes,
-  [`${rate} requests a second, one write in ten`]: (load) => load.runAt(rate, rateMs, 10),
-};
 
 /** The lines of a cart, by the size of its JSON. */
 const linesByKb = { 0.3: 3, 3: 30, 21: 200 };
@@ -151,28 +146,15 @@ async function compare(starts, loads, measureAll = measure, userCount = users) {
 
 /** A row for this Limpet with its limit, and one for that of BEFORE, which may have no such option. */
 const limpetRows = (name, env) => ({
-  [`Limpet, ${name}`]: () => startLimpet(env, { flags: limitFlags() }),
+  [`Limpet, ${name}`]: () => startLimpet(env, { flags: limitFlags }),
   ...(process.env.BEFORE && {
     [`Limpet before, ${name}`]: () => startLimpet(env, { build: copyBuild(process.env.BEFORE) }),
   }),
 });
 
-const peerRow = (env = {}) => ({ [peer]: () => startPeer(peerSettings()[peer], { env }) });
+const peerRow = (env = {}) => ({ [peer]: () => startPeer(peerSettings[peer], { env }) });
 
-/** An app that does nothing but use its session. */
-export function benchStack() {
-  return compare(
-    {
-      ...limpetRows('unchanged app', { SESSIONS: 'memory' }),
-      'Limpet, session()': () => startLimpet({ SESSIONS: 'limpet' }, { flags: limitFlags() }),
-      ...peerRow(),
-      'node:cluster, connect-redis, Redis': startNodeCluster,
-    },
-    allLoads,
-  );
-}
-
-/** Only the writes of the unchanged app. With APP=cart, each also changes an object. */
+/** The writes of an unchanged app that does nothing but use its session. With APP=cart, each also changes an object. */
 export function benchWrite() {
   const env = { APP: process.env.APP ?? '' };
   return compare({ ...limpetRows('unchanged app', { ...env, SESSIONS: 'memory' }), ...peerRow(env) }, writes);

@@ -6,8 +6,6 @@ import express from 'express';
 import session from 'express-session';
 
 const databaseMs = 20;
-/** Two requests that are sent together and take this long overlap, even on a busy machine. */
-const slowMs = 200;
 
 async function openRedis(url) {
   const [{ RedisStore }, { createClient }] = await Promise.all([import('connect-redis'), import('redis')]);
@@ -31,12 +29,6 @@ app.all(['/', '/checkout'], async (req, res) => {
   if (req.method === 'POST') req.session.count = (req.session.count ?? 0) + 1;
   res.json({ count: req.session.count ?? 0, pid: process.pid });
 });
-app.post('/attributes/:name', async (req, res) => {
-  await sleep(slowMs);
-  req.session[req.params.name] = true;
-  res.json({});
-});
-app.get('/attributes', (req, res) => res.json(Object.keys(req.session)));
 
 const server = app.listen(PORT, '127.0.0.1', () => process.send?.('ready'));
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => server.close(() => process.exit(0)));

@@ -63,7 +63,7 @@ function makeLimpet(port, folder) {
   let cluster = null;
   return {
     async start() {
-      const flags = ['--nodes', String(processes), '--port', String(port), ...(hasDefaults ? [] : limitFlags())];
+      const flags = ['--nodes', String(processes), '--port', String(port), ...(hasDefaults ? [] : limitFlags)];
       cluster = await startCluster({ NODE_ENV: 'production' }, flags, folder, app);
     },
     deploy: (file) =>
@@ -156,7 +156,7 @@ async function makePm2WithRedis(port, folder) {
 function makeNginx(port, folder, appPorts) {
   const configure = (downPort) => {
     const servers = appPorts
-      .map((one) => `server 127.0.0.1:${one} ${nginxLimit()}${one === downPort ? ' down' : ''};`)
+      .map((one) => `server 127.0.0.1:${one} ${nginxLimit}${one === downPort ? ' down' : ''};`)
       .join(' ');
     const upstreams = `upstream nodes { ${servers} }`;
     writeFileSync(join(folder, 'nginx.conf'), nginxFile({ port, upstreams, target: 'nodes' }));

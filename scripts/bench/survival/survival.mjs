@@ -1,5 +1,5 @@
-// What users lose in overlapping requests, kills, deploys and a restart, under Limpet and three usual setups. The sides take turns, and each
-// round starts them afresh. ROUNDS, USERS, SIDES and EVENTS change what is measured. EVENTS takes `overlap` and the names in `events`.
+// What users lose in kills, deploys and a restart, under Limpet and three usual setups. The sides take turns, and each
+// round starts them afresh. ROUNDS, USERS, SIDES and EVENTS change what is measured. EVENTS takes the names in `events`.
 // With DEFAULTS=1, Limpet has no limit, and deploys without the smoke test. It then keeps the broken checkout, which ends the run.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,6 @@ import { temporaryFolder } from '../../../test/support/cluster.ts';
 import { isRunning, killAll } from '../../../test/support/processes.ts';
 import { waitUntil } from '../../../test/support/wait-until.ts';
 import { isSelected } from '../selection.mjs';
-import { measureOverlap } from './overlap.mjs';
 import { app, failingApp, failingCheckoutApp, findServing, sides, throwingApp } from './sides.mjs';
 import { UserPool, visitPage } from './user-pool.mjs';
 
@@ -88,7 +87,6 @@ async function measureSide(name) {
   const results = [];
   try {
     await side.start();
-    if (isWanted('overlap')) results.push({ name, event: 'overlap', losers: await measureOverlap(port, users) });
     for (const event of eventNames) results.push({ name, event, ...(await measureEvent(side, port, events[event])) });
   } finally {
     await side.stop();
@@ -109,8 +107,7 @@ export async function benchSurvival() {
   }
   console.log(`\nNode ${process.version}`);
   console.log(`${users} users, ${clicksPerSecond} clicks a second: the figure of each round`);
-  if (isWanted('overlap')) print(results, ['overlap'], names, { losers: 'users who lose a change' });
-  print(results, eventNames, names, {
+  print(results, names, {
     signedOut: 'users signed out',
     lostWrites: 'session changes lost',
     failed: 'failed requests',
@@ -121,13 +118,12 @@ export async function benchSurvival() {
 }
 
 /** `columns`: the heading of each figure. */
-function print(results, shownEvents, names, columns) {
+function print(results, names, columns) {
   const rowOf = (event, name) => {
     const own = results.filter((result) => result.event === event && result.name === name);
     return [event, name, ...Object.keys(columns).map((figure) => own.map((result) => result[figure]).join(' '))];
   };
-  const rows = shownEvents.flatMap((event) => names.map((name) => rowOf(event, name)));
-  if (rows.length === 0) return;
+  const rows = eventNames.flatMap((event) => names.map((name) => rowOf(event, name)));
   const lines = [['', '', ...Object.values(columns)], ...rows];
   const widths = lines[0].map((_, at) => Math.max(...lines.map((line) => line[at].length)));
   console.log(`\n${lines.map((line) => line.map((text, at) => text.padEnd(widths[at])).join('   ')).join('\n')}`);

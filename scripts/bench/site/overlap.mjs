@@ -5,9 +5,9 @@ import { exchange } from '../cluster.mjs';
 const attributes = ['cart', 'theme'];
 const arrivalEveryMs = 20;
 
-async function losesChange(port) {
+async function losesChange({ url, agent }) {
   const ask = async (method, path, cookie) => {
-    const response = await exchange(`http://127.0.0.1:${port}${path}`, { method, cookie, agent: false });
+    const response = await exchange(new URL(path, url), { method, cookie, agent });
     if (response.status !== 200) throw new Error(`${method} ${path} has got status ${response.status}`);
     return response;
   };
@@ -19,7 +19,7 @@ async function losesChange(port) {
 }
 
 /** Resolves with the number of users who have lost one of their two changes. */
-export async function measureOverlap(port, users) {
-  const visits = Array.from({ length: users }, (_, at) => sleep(at * arrivalEveryMs).then(() => losesChange(port)));
+export async function measureOverlap(side, users) {
+  const visits = Array.from({ length: users }, (_, at) => sleep(at * arrivalEveryMs).then(() => losesChange(side)));
   return (await Promise.all(visits)).filter(Boolean).length;
 }
