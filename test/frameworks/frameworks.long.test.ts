@@ -2,7 +2,6 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
-import { download } from '../../packages/balancer/testing/decoding-client.ts';
 import { tableUnder } from '../house/markdown.ts';
 import { openBrowser } from '../support/browser.ts';
 import { Client } from '../support/client.ts';
@@ -326,12 +325,3 @@ test.each(frameworks.filter(({ app, output }) => app === 'astro' || (app === 'ne
     await tab.getByText('the second part').waitFor();
   },
 );
-
-test('--compress gives the reload of a file of Nitro its 304, although Nitro knows only the strong ETag', async () => {
-  const folder = await build('nitro', ['account.js'], 'mkdir public && seq 1000 > public/a.txt && nitro build');
-  const cluster = await startCluster({ app: '.output/server/index.mjs', folder, nodes: 1, flags: ['--compress'] });
-  const { coding, headers } = await download(`${cluster.url}/a.txt`);
-  const conditions = { 'if-none-match': headers.etag, 'if-modified-since': headers['last-modified'] };
-  const reload = await download(`${cluster.url}/a.txt`, { headers: conditions });
-  expect([coding, reload.status]).toEqual(['br', 304]);
-});

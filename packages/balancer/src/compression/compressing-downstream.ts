@@ -22,9 +22,7 @@ type State =
   | { readonly kind: 'plain' }
   /** The head waits for the end of this turn of the event loop, by which the body may be whole. */
   | { readonly kind: 'waiting'; readonly head: ResponseHead; readonly codings: readonly Coding[] }
-  | { readonly kind: 'streaming'; readonly encoder: GzipEncoder }
-  /** The client has this body already, and gets a 304 at its end. */
-  | { readonly kind: 'discarding'; readonly head: ResponseHead };
+  | { readonly kind: 'streaming'; readonly encoder: GzipEncoder };
 
 const plain: State = { kind: 'plain' };
 const fullBatches = new BatchQueue();
@@ -111,7 +109,6 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
   /** A full batch pauses the upstream until it is sent, so that fast downloads let other requests go on. */
   write(chunk: Buffer): boolean {
     if (this.#state.kind === 'plain') return this.#client.write(chunk);
-    if (this.#state.kind === 'discarding') return true;
     this.#batch.push(chunk);
     this.#batchBytes += chunk.length;
     this.#awaitTurnEnd();
@@ -123,10 +120,7 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
     const rest = this.#takeBatch();
     this.#state = plain;
     if (state.kind === 'plain') this.#client.end(trailers);
-    else if (state.kind === 'discarding') {
-      this.#client.head(304, '', forCompressedBody(state.head.fields.without((name) => name === 'trailer')));
-      this.#client.end();
-    } else if (state.kind === 'streaming') this.#endCompressed(state.encoder.end(rest), trailers);
+    else if (state.kind === 'streaming') this.#endCompressed(state.encoder.end(rest), trailers);
     else this.#sendWhole(state.head, state.codings, rest, trailers);
   }
 
@@ -143,15 +137,13 @@ export class CompressingDownstream implements Downstream, DownstreamListener {
   /** Decides by the head what becomes of the body, and adds the lines that hold whether it is compressed or not. */
   #negotiate(head: ResponseHead): State {
     if (!isCompressible(head)) return plain;
-    const { method, lines } = this.#request;
-    head.fields = withVary(head.fields);
-    const isCached = hasWeakenedTag(lines, head.fields);
-    // A cache replaces its stored lines with those of a 304.
-    if (head.status === 304 && isCached) head.fields = HeaderLines.ofList(forCompressedBody(head.fields));
+    const { lines } = this.#request;
+    // A cache replaces its stored lines with those of a 304. So a new Vary there would drop the names that the app's 200 has given.
+    if (head.status !== 304 || head.fields.has('vary')) head.fields = withVary(head.fields);
+    if (head.status === 304 && hasWeakenedTag(lines, head.fields))
+      head.fields = HeaderLines.ofList(forCompressedBody(head.fields));
     // Without chunks, a compressed stream would end with its connection, and one that is cut would look whole.
     if (head.bytes === 0 || this.#client.isHttp10) return plain;
-    // An app that compares If-None-Match as a string does not recognize the weak form of its ETag.
-    if (head.status === 200 && method === 'GET' && isCached) return { kind: 'discarding', head };
     const codings = acceptedCodings(lines);
     return codings.length === 0 ? plain : { kind: 'waiting', head, codings };
   }

@@ -122,14 +122,11 @@ describe.each(ways)('--compress with %s', (_, way) => {
     expect([headers.etag, headers.vary, received.equals(own)]).toEqual(['"a"', undefined, true]);
   });
 
-  test.each([
-    ['compares weakly', page, (sent = '') => sent.endsWith('"a"')],
-    ['compares strings', page, (sent = '') => sent === '"a"'],
-    ['compares strings and has a large body', script, (sent = '') => sent === '"a"'],
-  ])('gives a reload its 304 from an app that %s', async (_, body, isFresh) => {
+  test("gives a reload the app's 304, with the form of the ETag that the client holds", async () => {
     const url = await start(way, (request, response) => {
-      if (isFresh(request.headers['if-none-match'])) response.writeHead(304, { ETag: '"a"', Vary: 'Cookie' }).end();
-      else sending(body, { ETag: '"a"', Vary: 'Cookie' })(request, response);
+      if (request.headers['if-none-match']?.endsWith('"a"'))
+        response.writeHead(304, { ETag: '"a"', Vary: 'Cookie' }).end();
+      else sending(page, { ETag: '"a"', Vary: 'Cookie' })(request, response);
     });
     const reload = async (tag = '') => {
       const { status, headers, coding, received } = await download(url, { headers: { 'if-none-match': tag } });
@@ -139,6 +136,18 @@ describe.each(ways)('--compress with %s', (_, way) => {
     expect(await reload((await download(url)).headers.etag)).toEqual([304, 'W/"a"', false, false]);
     expect(await reload('"a"')).toEqual([304, '"a"', false, false]);
     expect(await reload('W/"b"')).toEqual([200, 'W/"a"', true, true]);
+  });
+
+  test("leaves a 200 of the app a 200, because two users' pages may have the same ETag", async () => {
+    const url = await start(way, sending(page, { ETag: '"1"' }));
+    const { status, coding } = await download(url, { headers: { 'if-none-match': 'W/"1"' } });
+    expect([status, coding]).toEqual([200, 'br']);
+  });
+
+  test('gives a 304 no Vary of its own, which would replace the one that a cache has stored', async () => {
+    const url = await start(way, (_, response) => void response.writeHead(304, { ETag: '"a"' }).end());
+    const { status, headers } = await download(url, { headers: { 'if-none-match': 'W/"a"' } });
+    expect([status, headers.vary]).toEqual([304, undefined]);
   });
 
   test('passes a range on as it is, and sends all again if If-Range has the weak ETag', async () => {
