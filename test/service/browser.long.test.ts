@@ -1,11 +1,11 @@
-import { createHash, X509Certificate } from 'node:crypto';
-import { chmodSync, readFileSync } from 'node:fs';
-import { type Browser, chromium, type Page } from 'playwright-core';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { findChromium } from '../support/browser.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 import { appAt } from './app.ts';
 import { acceptTerms, outside, renew, startAuthority } from './authority.ts';
+import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { runOnMachine, setupMs } from './prepare.ts';
 
@@ -17,13 +17,6 @@ const uploadBytes = 3_000_000;
 let browser: Browser;
 let page: Page;
 let uploads = 0;
-
-/** Chromium then trusts what this intermediate certificate has signed, and nothing else of Pebble's. */
-function digestOfIssuer(): string {
-  const { publicKey } = new X509Certificate(readFileSync(host.pathOf('/etc/letsencrypt/live/limpet-chat/chain.pem')));
-  const key = publicKey.export({ type: 'spki', format: 'der' });
-  return createHash('sha256').update(key).digest('base64');
-}
 
 beforeAll(async () => {
   await host.boot();
@@ -38,15 +31,7 @@ beforeAll(async () => {
   const flags = '--domain chat.test --git --preset production --nodes 2 --drain-time 2s --keep-old 0s';
   await chat.run(`${acceptTerms}\nnpx limpet service install app.mjs ${flags}`);
 
-  host.write('/chromium', `#!/bin/sh\nexec nsenter --net=${host.networkNamespace} ${findChromium()} "$@"\n`);
-  chmodSync(host.pathOf('/chromium'), 0o755);
-  const args = [
-    '--no-sandbox',
-    '--no-proxy-server',
-    `--host-resolver-rules=MAP chat.test ${outside}`,
-    `--ignore-certificate-errors-spki-list=${digestOfIssuer()}`,
-  ];
-  browser = await chromium.launch({ executablePath: host.pathOf('/chromium'), args });
+  browser = await launchChromium(host, 'chat');
   page = await browser.newPage();
   page.setDefaultTimeout(120_000);
 }, setupMs);

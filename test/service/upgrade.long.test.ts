@@ -282,16 +282,18 @@ describe('an upgrade that cannot go on', () => {
 
   test('works after the repair and after a Ctrl-C at each step, and names a setting that needs a restart', async () => {
     await blog.run('cp /srv/blog.mjs app.mjs');
-    host.write('/srv/blog/limpet.config.json', '{ "balancers": 2 }');
+    host.write('/srv/blog/limpet.config.json', '{ "balancers": 2, "deadline": "20s" }');
     await host.underLoad('http://127.0.0.1:8130/', async () => {
       for (const step of ['replacing the supervisor', 'balancers', 'left to restart']) {
         const pressCtrlC = `until grep -qs '${step}' /run/tty; do sleep 0.05; done; printf '\\3'; sleep 1`;
         await host.attempt(`rm -f /run/tty\n{ ${pressCtrlC}; } | script -qefc 'limpet upgrade' /run/tty`);
-        expect(await host.run('cat /run/tty')).not.toContain('has changed from');
+        expect(await host.run('cat /run/tty')).not.toMatch(/has changed from|has new processes/);
         await host.until('systemctl is-active blog');
         expect(await host.run('find /run/systemd/system -name "zz-*"')).toBe('');
       }
-      expect(await upgrade('blog')).toContain('--balancers: was 1, now 2; not applied until: systemctl restart blog');
+      expect(await upgrade('blog')).toContain(
+        '--deadline: was 10s, now 20s; not applied until: systemctl restart blog',
+      );
     });
     await expectSession();
   });

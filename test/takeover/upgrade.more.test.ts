@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { askCluster, type Status } from '@limpet/supervisor';
 import { expect, onTestFinished, test } from 'vitest';
+import { startRedis } from '../../packages/session/testing/server.ts';
 import {
   counterApp,
   type SpawnedCluster,
@@ -22,6 +23,7 @@ import { statusEveryMs, waitUntil } from '../support/wait-until.ts';
 
 /* The supervisor's half of `limpet upgrade`. These tests start the next supervisor in place of systemd; test/service has the whole command. */
 
+const nothingFailed = { failedReads: 0, failedWrites: 0, lost: 0, doubled: 0, refused: 0, notes: [] };
 const statusOf = ({ runDir }: SpawnedCluster): Promise<Status> => askCluster(runDir, 'status', null);
 const pidsIn = ({ nodes, balancers }: Status): readonly number[] =>
   [...nodes, ...balancers].map(({ pid }) => Number(pid));
@@ -72,14 +74,7 @@ test('the only balancer finishes a request beside its successor, also through a 
     [],
     [],
   ]);
-  expect(await load.end()).toMatchObject({
-    failedReads: 0,
-    failedWrites: 0,
-    lost: 0,
-    doubled: 0,
-    refused: 0,
-    notes: [],
-  });
+  expect(await load.end()).toMatchObject(nothingFailed);
   expect([...second.events, ...third.events].filter(({ event }) => /died|death|warning/.test(String(event)))).toEqual(
     [],
   );
@@ -124,6 +119,16 @@ test('the users of two upstreams keep them, and so does one whose sign-in ends i
   expect((await reach(second, 'done')).upgrade?.failure).toBeUndefined();
   expect(await Promise.all(early.map(({ cookie }) => visit('/', cookie)))).toEqual(early);
   expect(new Set(early.map(({ home }) => home))).toEqual(new Set(['n1', 'n2']));
+});
+
+test('nobody is signed out whose session is in Redis', async () => {
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  const options = { nodes: 2, balancers: 2, flags: ['--store', `redis://127.0.0.1:${redis.port}`] };
+  const first = await startCluster(options);
+  const load = startLoad(await createUsers(first.url, 10));
+  expect((await reach(await beginUpgrade(first, options), 'done')).upgrade?.failure).toBeUndefined();
+  expect(await load.end()).toMatchObject(nothingFailed);
 });
 
 test.each([1, 2])(

@@ -99,7 +99,10 @@ async function finish(call: Invocation, { name }: Service): Promise<ExitCode> {
     },
     describe: describeUpgradeStep,
     notes: () => notes,
-    done: ({ upgrade }) => `${name} has changed from ${upgrade?.from} to ${upgrade?.to}`,
+    done: ({ upgrade }) =>
+      upgrade?.from === upgrade?.to
+        ? `${name} has new processes, which run ${upgrade?.to} as the old ones did`
+        : `${name} has changed from ${upgrade?.from} to ${upgrade?.to}`,
   });
 }
 

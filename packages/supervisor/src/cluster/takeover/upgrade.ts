@@ -81,7 +81,7 @@ async function replaceAll(
   }
   enter('requests', 'the new balancers accept, and the old ones finish their requests');
   // The workers stay meanwhile, because --drain-time may give these requests less time than --stop-timeout.
-  await until(cluster, () => !balancers.isReplacing);
+  await until(cluster, () => !balancers.isReplacing && balancers.surplus.length === 0);
   welcomeBalancers(cluster);
   const cut = describeCut(cluster);
   if (cut !== null) cluster.warn(cut);
