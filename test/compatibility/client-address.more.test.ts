@@ -64,6 +64,12 @@ describe.each(['express', 'express4', 'fastify', 'koa'])('an app of %s that coun
   });
 });
 
+test('an app passes the check of --ready-path although it hides that path from requests through a proxy', async () => {
+  const worker = await startApp('starting/internal-health.cjs', { welcome: { readyPath: '/' } });
+  const result = await waitUntil(() => worker.messages.find(({ kind }) => ['ready', 'not-ready'].includes(kind)));
+  expect(result?.kind).toBe('ready');
+});
+
 describe("an app with SvelteKit's ADDRESS_HEADER", () => {
   test.each([[['X-Forwarded-For']], [['x-forwarded-for', '2']], [['X-Real-IP']]])(
     'passes the check of --ready-path with %j',

@@ -22,7 +22,7 @@ export interface ReadyCheck {
 export async function awaitReadyPath(check: ReadyCheck): Promise<void> {
   const reported = new Set<string>();
   let last: number | null = null;
-  for (let status = await ask(check); status === null || status >= 400; status = await ask(check)) {
+  for (let status = await askBothWays(check); status === null || status >= 400; status = await askBothWays(check)) {
     const result = status === null ? 'no response' : `status ${status}`;
     if (!reported.has(result)) check.report(`the app is not ready yet: ${check.path} gets ${result}`);
     reported.add(result);
@@ -32,16 +32,25 @@ export async function awaitReadyPath(check: ReadyCheck): Promise<void> {
   }
 }
 
-/** Real requests name their client, so an app may insist on that. X-Forwarded-Proto is left out, because a redirect would count as ready. */
+/** As in a real request. X-Forwarded-Proto is left out, because a redirect would count as ready. */
 function addressHeaders(): OutgoingHttpHeaders {
   const addresses = Array.from({ length: readForwardedDepth() ?? 1 }, () => '127.0.0.1');
   return { 'x-forwarded-for': addresses.join(', '), 'x-real-ip': '127.0.0.1' };
 }
 
+/** Some apps insist on a client's address, and others hide this path from all who come through a proxy. So either form may pass. */
+async function askBothWays(check: ReadyCheck): Promise<number | null> {
+  const status = await ask(check, {});
+  // With 503, an app says that it is still starting.
+  if (status === null || status < 400 || status === 503) return status;
+  const proxied = await ask(check, addressHeaders());
+  return proxied !== null && proxied < 400 ? proxied : status;
+}
+
 /** Resolves with the status, or with null if no response comes. */
-function ask({ path, host, socketPath }: ReadyCheck): Promise<number | null> {
+function ask({ path, host, socketPath }: ReadyCheck, more: OutgoingHttpHeaders): Promise<number | null> {
   return new Promise((resolve) => {
-    const headers = { host, 'user-agent': 'limpet-check', accept: '*/*', ...addressHeaders() };
+    const headers = { host, 'user-agent': 'limpet-check', accept: '*/*', ...more };
     const sent = request({ socketPath, path, headers, agent: false, timeout: responseMs }, (response) => {
       const { statusCode = 0 } = response.on('error', () => {}).resume();
       resolve(statusCode);
