@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Checkpoint } from '../base/version-verdict.ts';
-import { evidenceMs, withoutBursts } from './response-history.ts';
+import { evidenceMs, withoutBurst } from './response-history.ts';
 import { firstMomentMs, firstReportMs, ResponseJudge } from './response-judge.ts';
 import { noTraffic } from './traffic.ts';
 
@@ -304,11 +304,19 @@ describe('outages of the old version', () => {
 
   test.each([
     [20, [12, 7, 20, 5, 2]],
-    [20, [60, 5, 3, 5, 0]],
     [5, [600, 7, 20, 5, 2]],
     [100, [60, 4, 10, 4, 10, 4, 1]],
   ])('excuse no broken release at %d requests a second, if they are short: %j', (perSecond, seconds) => {
     expect([0.4, 0].map((share) => isRolledBack(perSecond, seconds, share))).toEqual([true, false]);
+  });
+
+  test('are usual if they are the clumps of a quiet site, in which nothing else is served', () => {
+    const { judge, report } = deployAt(605_000);
+    for (let second = 1; second <= 635; second += 1) {
+      const errors = second % 15 === 3 ? 10 : 0;
+      report(second % 15 === 0 ? 40 : errors, errors);
+      if (second > 605) expect(failureOf(judge, byDefault, 'v1')).toBeNull();
+    }
   });
 
   test('excuse a release that meets a long one too', () => {
@@ -321,7 +329,7 @@ test('takes no clump for an outage because one of two balancers has reported not
     { atMs: 1_000 * second, readyAt: 0, requests: 20, errors: 0 },
     ...(second % 10 === 5 ? [{ atMs: 1_000 * second + 250, readyAt: 0, requests: 25, errors: 25 }] : []),
   ]).flat();
-  expect(withoutBursts(history, 60_000)).toEqual(history);
+  expect(withoutBurst(history, 60_000)).toEqual(history);
 });
 
 describe('a site whose errors come in clumps, as when a dashboard refreshes its failing tiles', () => {

@@ -12,7 +12,7 @@ import {
   sumOf,
   trimHistory,
   usualOf,
-  withoutBursts,
+  withoutBurst,
 } from './response-history.ts';
 import type { TrafficTotals } from './traffic.ts';
 
@@ -193,7 +193,7 @@ export class ResponseJudge {
   #findHighShare({ name, errorsMax, isErrorsDefault }: JudgedVersion, replaced: string | null): string | null {
     const record = this.#versions.get(name);
     if (errorsMax === null || record === undefined) return null;
-    const history = replaced === null ? [] : withoutBursts(this.#historyOf(replaced), readyAtOf(record));
+    const history = replaced === null ? [] : withoutBurst(this.#historyOf(replaced), readyAtOf(record));
     const suspect = [recentOf(record), replaced === null ? null : this.#quietOf(record, replaced, history)];
     // A limit that the operator has chosen holds whatever the old version does.
     const usual = isErrorsDefault ? usualOf(history) : noResponses;
