@@ -29,6 +29,8 @@ function idleCluster({ takesPings = true, replies = true }) {
     balancers: { slots: [] },
     upstreams: { all: [] },
     rates: { read: () => {} },
+    versionTotals: { sample: () => {} },
+    judge: { sample: () => {} },
   } as unknown as ClusterContext;
   return { cluster, pace, machine, pinged, polled };
 }
