@@ -81,12 +81,14 @@ test('replaces the processes of an older version with the same contract one by o
   const load = startLoad(await createUsers(older.url, 10));
   await killSupervisor(older);
   const newer = await startAgain(older, { nodes: 3 });
-  const isSilent = expect.not.stringContaining('this command runs');
-  expect(await limpetIn(newer, 'restart', '--rolling')).toMatchObject({ code: 0, output: isSilent });
+  expect((await limpetIn(newer, 'restart', '--rolling')).code).toBe(0);
+  // The balancer is still of the older version.
+  expect((await limpetIn(newer, 'status')).output).toContain(behind);
   const balancer = (await newer.status()).balancers[0]?.pid ?? 0;
   process.kill(balancer, 'SIGTERM');
   const isReplaced = async () => ![null, balancer].includes((await newer.settled()).balancers[0]?.pid ?? null);
   await waitUntil(isReplaced, { what: 'the next balancer' });
+  expect((await limpetIn(newer, 'status')).output).not.toContain('this command runs');
   const before = load.requests;
   await waitUntil(() => load.requests > before + 100, { what: 'requests through it' });
   const failures = load.otherFailures;
