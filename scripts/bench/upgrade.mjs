@@ -2,7 +2,7 @@
 // `systemd` of the checks needs, and a Node that survives a copy. The sides take turns, and ROUNDS changes the number of rounds.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { acceptTerms, startAuthority } from '../../test/service/authority.ts';
 import { TestHost } from '../../test/service/host.ts';
@@ -43,8 +43,11 @@ async function measure(host, command) {
 export async function benchUpgrade() {
   const [host, folder] = [new TestHost(), mkdtempSync(join(tmpdir(), 'limpet-bench-'))];
   const results = commands.map(() => []);
+  // A host gets the Node of the PATH.
+  process.env.PATH = dirname(process.execPath) + delimiter + process.env.PATH;
   try {
     await host.boot(undefined, await writeFiles(folder));
+    console.log(`Node ${await host.run('node -v')}`);
     await install(host);
     for (let round = 0; round < rounds; round += 1)
       for (const [at, command] of commands.entries()) results[at].push(await measure(host, command));
