@@ -1,4 +1,3 @@
-import { expect } from 'vitest';
 import type { TestHost } from './host.ts';
 import { tarballName } from './prepare.ts';
 
@@ -15,11 +14,7 @@ export function appAt(host: TestHost, folder: string, port: number) {
       return host.run(inFolder(`cp ${tarball} limpet.tgz\nnpm install ./limpet.tgz express express-session`));
     },
     run: (lines: string): Promise<string> => host.run(inFolder(lines)),
-    async refusal(lines: string): Promise<string> {
-      const { code, stdout, stderr } = await host.attempt(inFolder(lines));
-      expect(code, stdout + stderr).not.toBe(0);
-      return stderr;
-    },
+    refusal: (lines: string, exitCode?: number): Promise<string> => host.refusal(inFolder(lines), exitCode),
     get: (path: string): Promise<string> => curl(path),
     put: (path: string): Promise<string> => curl(path, `-X PUT -d 'bytes of ${path}'`),
     /** Commits what `change` does to a clone of the app, and pushes it as the service's user, as sshd would. */

@@ -13,7 +13,8 @@ const site = appAt(host, '/srv/site', 80);
 const [pair, hook] = ['/etc/limpet/site.https/site.pem', '/etc/letsencrypt/renewal-hooks/deploy/limpet-site'];
 const curl = 'curl -fsS -m 60 -b ~/site.jar -c ~/site.jar';
 const install = (flags = ''): Promise<string> => site.run(`npx limpet service install ${flags}`);
-const refusal = (flags: string): Promise<string> => site.refusal(`npx limpet service install ${flags}`);
+const refusal = (flags: string, exitCode?: number): Promise<string> =>
+  site.refusal(`npx limpet service install ${flags}`, exitCode);
 const readNames = async (): Promise<readonly string[]> =>
   (await host.run(`openssl x509 -noout -ext subjectAltName -in ${pair}`)).match(/(?<=DNS:)[\w.]+/g)?.sort() ?? [];
 const listenAt = (address: string, port: number): Promise<string> =>
@@ -57,7 +58,7 @@ describe('before the first certificate', () => {
     const readPid = (): Promise<string> => host.run('systemctl show --value -p MainPID site');
     const pid = await readPid();
     await listenAt('127.0.0.1', 443);
-    expect(await refusal("--domain '*.site.test'")).toContain('wildcard');
+    expect(await refusal("--domain '*.site.test'", 2)).toContain('wildcard');
     expect(await refusal('--domain site.test --domain ww.site.test')).toMatch(
       /^limpet: ww\.site\.test has no address[^\n]*\n$/,
     );
@@ -147,7 +148,7 @@ describe('with --domain', () => {
     const output = await install('app.mjs --nodes 2 --balancers 2 --session-sync 1s --keep-old 0s');
     expect(output).toContain('serves on https://site.test/ and https://www.site.test/');
     expect(output).not.toContain('warning');
-    expect(await refusal('--port 8443')).toContain('sets --port itself');
+    expect(await refusal('--port 8443', 2)).toContain('sets --port itself');
     expect([await countOrders(host), await host.run(servedSerial)]).toEqual(before);
   });
 

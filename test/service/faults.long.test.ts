@@ -18,12 +18,6 @@ async function expectSession(): Promise<void> {
   expect(await host.run(`curl -fsS -m 60 -b ~/cookies -c ~/cookies ${url}`)).toBe(`visit ${++visits}`);
 }
 
-async function refusal(lines: string): Promise<string> {
-  const { code, stdout, stderr } = await host.attempt(lines);
-  expect(code, stdout + stderr).not.toBe(0);
-  return stderr;
-}
-
 const killSupervisor = 'kill -KILL $(systemctl show --value -p MainPID shop)';
 const workerPids = (): Promise<string> => host.run('pgrep -u shop -f -- --import=');
 const processes = async (): Promise<string> => (await host.attempt('pgrep -a -u shop')).stdout;
@@ -31,28 +25,28 @@ const errors = (): Promise<string> => host.run('journalctl --sync\njournalctl -u
 
 describe('limpet service install', () => {
   test.each([
-    ['start', 'use install or uninstall'],
-    ['install', 'needs a file'],
-    ['install app.mjs --name My_Shop', 'cannot name a service'],
-    ['install app.mjs --store redis://:secret@127.0.0.1', 'put the password of --store into the configuration file'],
-    ['install app.mjs --port 0', 'needs a fixed port'],
-    ['install app.mjs --shared uploads', 'use --writable'],
-    ['install app.mjs --git', '--git needs git'],
-    ['install /srv/shop/app.mjs --git', 'name the app relative to this one'],
-    ['uninstall shop', 'takes only --name'],
-    ['uninstall --name shop', 'no such service'],
-  ])('says what is wrong with "service %s"', async (words, reason) => {
-    expect(await refusal(`node_modules/.bin/limpet service ${words}`)).toContain(reason);
+    ['start', 'use install or uninstall', 2],
+    ['install', 'needs a file', 2],
+    ['install app.mjs --name My_Shop', 'cannot name a service', 2],
+    ['install app.mjs --store redis://:secret@127.0.0.1', 'put the password of --store into the configuration file', 2],
+    ['install app.mjs --port 0', 'needs a fixed port', 2],
+    ['install app.mjs --shared uploads', 'use --writable', 2],
+    ['install app.mjs --git', '--git needs git', 1],
+    ['install /srv/shop/app.mjs --git', 'name the app relative to this one', 2],
+    ['uninstall shop', 'takes only --name', 2],
+    ['uninstall --name shop', 'no such service', 1],
+  ])('says what is wrong with "service %s"', async (words, reason, exitCode) => {
+    expect(await host.refusal(`node_modules/.bin/limpet service ${words}`, exitCode)).toContain(reason);
   });
 
   test('refuses what cannot work, and leaves nothing behind', async () => {
     const install = 'npx limpet service install';
-    expect(await refusal(`${install} ap.mjs`)).toContain('ap.mjs');
-    expect(await refusal(`${install} app.mjs --name root`)).toContain('root is a login');
-    expect(await refusal(`${install} app.mjs --name dpkg`)).toContain('/var/lib/dpkg belongs to another user');
-    expect(await refusal(`${install} app.mjs --name ssh`)).toContain('systemd has');
-    expect(await refusal(`cp -a . ~/shop\ncd ~/shop\n${install} app.mjs`)).toContain('the user shop cannot read');
-    expect(await refusal('runuser -u nobody -- node_modules/.bin/limpet service install app.mjs')).toContain(
+    expect(await host.refusal(`${install} ap.mjs`, 2)).toContain('ap.mjs');
+    expect(await host.refusal(`${install} app.mjs --name root`)).toContain('root is a login');
+    expect(await host.refusal(`${install} app.mjs --name dpkg`)).toContain('/var/lib/dpkg belongs to another user');
+    expect(await host.refusal(`${install} app.mjs --name ssh`)).toContain('systemd has');
+    expect(await host.refusal(`cp -a . ~/shop\ncd ~/shop\n${install} app.mjs`)).toContain('the user shop cannot read');
+    expect(await host.refusal('runuser -u nobody -- node_modules/.bin/limpet service install app.mjs')).toContain(
       'only root',
     );
     expect(await host.run('find /etc /var/lib /usr/local -name "shop*" -o -name "limpet*"\n! id shop')).toBe('');
@@ -60,7 +54,7 @@ describe('limpet service install', () => {
 
   test('says why an app does not start, and succeeds once it is repaired', async () => {
     await host.run('echo \'throw new Error("DATABASE_URL is not set");\' >>app.mjs');
-    expect(await refusal('npx limpet service install app.mjs --nodes 2')).toMatch(/does not serve.*DATABASE_URL/s);
+    expect(await host.refusal('npx limpet service install app.mjs --nodes 2')).toMatch(/does not serve.*DATABASE_URL/s);
     expect(await errors()).toContain('LIMPET_ALL_NODES_FAILED');
     // Neither served later, nor kept waiting until curl's own limit, which has the code 28.
     expect([7, 52, 56]).toContain((await host.attempt(`curl -m 100 -d order=1 ${url}`)).code);
@@ -93,7 +87,7 @@ describe('limpet service install', () => {
       [],
     ]);
     expect(await host.run(`cd '${folder}'\nlimpet status`)).toContain(':81');
-    expect(await refusal('cd /\nlimpet status')).toContain(
+    expect(await host.refusal('cd /\nlimpet status')).toContain(
       '--run-dir /var/lib/blog/limpet or --run-dir /var/lib/shop/limpet',
     );
     await host.run('limpet service install --name blog --port 82\ncurl -fsS http://127.0.0.1:82/');
@@ -104,8 +98,8 @@ describe('limpet service install', () => {
 
 describe('systemd', () => {
   test('fails a reload that is refused, and has the reason among the errors', async () => {
-    await refusal('echo "nodes: [" >limpet.config.yaml\nsystemctl reload shop');
-    expect(await refusal('cd /\nlimpet check')).toContain('/srv/shop/limpet.config.yaml');
+    await host.refusal('echo "nodes: [" >limpet.config.yaml\nsystemctl reload shop');
+    expect(await host.refusal('cd /\nlimpet check', 2)).toContain('/srv/shop/limpet.config.yaml');
     await host.run('rm limpet.config.yaml\nsystemctl is-active shop');
     expect(await host.run('cd /\nlimpet check')).toMatch(/^nodes +2 +flag$/m);
     expect(await errors()).toContain('limpet.config.yaml');

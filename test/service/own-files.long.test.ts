@@ -39,7 +39,7 @@ describe('an app with files of its own', () => {
 
   test('writes what --writable names, and nothing of its code', async () => {
     for (const path of ['.', 'app.mjs', 'node_modules', '/etc', '../shop'])
-      expect(await blog.refusal(`limpet service install --writable ${path}`)).toContain('--writable');
+      expect(await blog.refusal(`limpet service install --writable ${path}`, 2)).toContain('--writable');
     await blog.run('limpet service install --writable uploads/ --writable shop.db');
     expect([await blog.put('/uploads/a'), await blog.put('/rows/a'), await blog.get('/rows')]).toEqual([
       'saved',
@@ -203,7 +203,7 @@ describe('the user of a service', () => {
     await notes.create();
     await host.run(`echo 'PATH=~/.nvm/bin:$PATH' >>~ann/.bashrc\nchown -R ann: ~ann\nchmod 700 ~ann`);
     expect(await notes.refusal(notes.install)).toContain('--user');
-    expect(await notes.refusal(`${notes.install} --user anne`)).toContain('there is no user "anne"');
+    expect(await notes.refusal(`${notes.install} --user anne`, 2)).toContain('there is no user "anne"');
     expect(await notes.run(`${notes.install} --user ann`)).not.toContain('warning');
     expect([await notes.get('/process'), await notes.put('/rows/a'), await notes.get('/')]).toEqual([
       `/srv/people/ann ${node}`,

@@ -201,7 +201,7 @@ describe('an app in a clone on another file system than /var', () => {
     await app.run(
       `echo 'throw new Error("uid " + process.getuid())' >limpet.config.mjs\nchown editor limpet.config.mjs`,
     );
-    expect(await app.refusal(app.install)).toContain(
+    expect(await app.refusal(app.install, 2)).toContain(
       `as the user editor: Error: uid ${await host.run('id -u editor')}`,
     );
     await app.run('rm limpet.config.mjs');
@@ -329,8 +329,8 @@ describe('a service of 0.8.0 whose pushes get a test', () => {
   test('keeps the test over another install, and refuses settings under which no push could be tested', async () => {
     await app.run(`${app.install} --nodes 2 --test-timeout 2s`);
     expect(await push('slow', 200, 'sleep 600')).toContain('did not end within 2s');
-    expect(await app.refusal('limpet service install --nodes 1')).toContain('accept that with --keep-old');
-    expect(await app.refusal("limpet service install --test ''")).toContain('--test needs a command');
+    expect(await app.refusal('limpet service install --nodes 1', 2)).toContain('accept that with --keep-old');
+    expect(await app.refusal("limpet service install --test ''", 2)).toContain('--test needs a command');
   });
 
   test('takes no command from a hook that its user has edited, and removes the test on request', async () => {

@@ -206,7 +206,7 @@ describe('the files of a login', () => {
     await notes.run('echo "port: 8130" >limpet.config.yaml\nchown -R ann: .');
     await notes.run('npx limpet service install app.mjs --user ann --nodes 1 --admin-port 8131 --writable uploads');
     await notes.run('install -m 600 /private/keys uploads/of-root\necho "port: 25" >limpet.config.yaml');
-    expect(await notes.refusal('limpet service install')).toContain('confirm it with --port 25');
+    expect(await notes.refusal('limpet service install', 2)).toContain('confirm it with --port 25');
     await notes.run('echo "port: 8130" >limpet.config.yaml');
     expect(await notes.run('limpet service install')).toContain('cannot read /srv/people/ann/notes/uploads/of-root');
     const before = await rootFiles('/srv/people/ann/notes/uploads/of-root');

@@ -148,6 +148,16 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('third 6');
     await host.reboot();
     expect(await orders.get('/')).toBe('third 7');
+  });
+
+  test('refuses an upgrade while a push builds, and lets that push finish', async () => {
+    const sign = '/var/lib/orders/building';
+    const push = orders.push(`npm pkg set scripts.build='touch ${sign}; while [ -e ${sign} ]; do sleep 0.1; done'`);
+    await Promise.race([push, host.until(`test -e ${sign}`)]);
+    const said = await orders.refusal('limpet upgrade').finally(() => host.run(`rm ${sign}`));
+    expect(said).toContain('a push or a rollback is under way');
+    expect(await push).toContain('serves all users');
+    expect(await orders.get('/')).toBe('third 8');
     await installNode('/srv/own-node');
     await orders.run('limpet service uninstall');
   });
@@ -199,11 +209,7 @@ describe('a service in front of two upstreams', () => {
 
 describe('an upgrade that cannot go on', () => {
   const blog = appAt(host, '/srv/blog', 8130);
-  const failure = async (): Promise<string> => {
-    const { code, stdout, stderr } = await host.attempt('cd /srv/blog\nlimpet upgrade');
-    expect(code, stdout + stderr).toBe(1);
-    return stderr.replace(/\s+/g, ' ');
-  };
+  const failure = async (): Promise<string> => (await blog.refusal('limpet upgrade')).replace(/\s+/g, ' ');
   /** Also expects that every process has stayed. */
   async function refusal(): Promise<string> {
     const supervisor = 'systemctl show -p MainPID blog';
