@@ -2,6 +2,7 @@ import { type OutgoingHttpHeaders, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readForwardedDepth } from '../http/sveltekit.ts';
 
+/** Between any two requests, because the app's rate limiter may count them. */
 const pauseMs = 250;
 /** An app that is still starting may never respond to a request that came too early. */
 const responseMs = 10_000;
@@ -18,6 +19,8 @@ export interface ReadyCheck {
   readonly onStatus?: (status: number) => void;
 }
 
+const pause = (): Promise<null> => sleep(pauseMs, null, { ref: false });
+
 /** Requests `--ready-path` until the app responds with a status from 200 to 399. The supervisor limits the time. */
 export async function awaitReadyPath(check: ReadyCheck): Promise<void> {
   const reported = new Set<string>();
@@ -28,11 +31,11 @@ export async function awaitReadyPath(check: ReadyCheck): Promise<void> {
     reported.add(result);
     if (status !== null && status !== last) check.onStatus?.(status);
     last = status;
-    await sleep(pauseMs, null, { ref: false });
+    await pause();
   }
 }
 
-/** As in a real request. X-Forwarded-Proto is left out, because a redirect would count as ready. */
+/** As in a real request. X-Forwarded-Proto is left out, because many apps would redirect to HTTPS. */
 function addressHeaders(): OutgoingHttpHeaders {
   const addresses = Array.from({ length: readForwardedDepth() ?? 1 }, () => '127.0.0.1');
   return { 'x-forwarded-for': addresses.join(', '), 'x-real-ip': '127.0.0.1' };
@@ -43,8 +46,10 @@ async function askBothWays(check: ReadyCheck): Promise<number | null> {
   const status = await ask(check, {});
   // With 503, an app says that it is still starting.
   if (status === null || status < 400 || status === 503) return status;
+  await pause();
   const proxied = await ask(check, addressHeaders());
-  return proxied !== null && proxied < 400 ? proxied : status;
+  // An app may redirect proxied requests to HTTPS before they reach its health check.
+  return proxied !== null && proxied < 300 ? proxied : status;
 }
 
 /** Resolves with the status, or with null if no response comes. */
