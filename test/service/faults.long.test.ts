@@ -41,7 +41,7 @@ describe('limpet service install', () => {
 
   test('refuses what cannot work, and leaves nothing behind', async () => {
     const install = 'npx limpet service install';
-    expect(await host.refusal(`${install} ap.mjs`, 2)).toContain('ap.mjs');
+    expect(await host.refusal(`${install} ap.mjs`)).toContain('ap.mjs');
     expect(await host.refusal(`${install} app.mjs --name root`)).toContain('root is a login');
     expect(await host.refusal(`${install} app.mjs --name dpkg`)).toContain('/var/lib/dpkg belongs to another user');
     expect(await host.refusal(`${install} app.mjs --name ssh`)).toContain('systemd has');

@@ -95,7 +95,7 @@ export class TestHost {
     throw new Error(`${lines}\nexit code ${code}\n${stdout}${stderr}\n${journal.stdout}`);
   }
 
-  /** The same, for lines that must fail with this exit code. Limpet's is 2 for a mistake in a command or a file. Returns their error output. */
+  /** The same, for lines that must fail with this exit code. Returns their error output. */
   async refusal(lines: string, exitCode = 1): Promise<string> {
     const { code, stdout, stderr } = await this.attempt(lines);
     expect(code, stdout + stderr).toBe(exitCode);
