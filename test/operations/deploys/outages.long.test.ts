@@ -15,12 +15,17 @@ test('rolls a broken release back after two outages that are shorter than the ti
   writeFileSync(join(folder, 'new.cjs'), appOf("req.url === '/shop'"));
   const { url, runDir } = await startCluster({ app: 'old.cjs', folder, nodes: 2 });
   let clicks = 0;
-  const visitors = setInterval(() => fetchOnce(url + (clicks++ % 5 < 2 ? '/shop' : '/')).catch(() => {}), 200);
+  const visitors = setInterval(() => fetchOnce(url + (clicks++ % 5 < 2 ? '/shop' : '/')).catch(() => {}), 100);
   onTestFinished(() => clearInterval(visitors));
-  for (const _ of [1, 2]) {
-    await sleep(15_000);
+  // Only one outage is left out, so the first has to lie before the last 200 requests.
+  // The second is shorter, or it would be left out for having most of the failures.
+  for (const [soundMs, outageMs] of [
+    [10_000, 7_000],
+    [25_000, 5_000],
+  ]) {
+    await sleep(soundMs);
     writeFileSync(join(folder, 'migrating'), '');
-    await sleep(5_000);
+    await sleep(outageMs);
     rmSync(join(folder, 'migrating'));
   }
   const deployed = await runLimpet(['deploy', 'new.cjs', '--run-dir', runDir], { folder, timeoutMs: 240_000 });
