@@ -9,13 +9,12 @@ import { benchExpress } from './bench/express.mjs';
 import { benchSessionLog } from './bench/session-log.mjs';
 import { benchPage } from './bench/site/page.mjs';
 import { benchQuiet } from './bench/stacks/quiet.mjs';
-import { benchSizes, benchWrite } from './bench/stacks/stack.mjs';
+import { benchWrite } from './bench/stacks/write.mjs';
 
 /** A benchmark stays only while a page cites its figures, or while it guards the path of every request. */
 const parts = {
   page: benchPage,
   write: benchWrite,
-  sizes: benchSizes,
   express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.
   upgrade: async () => (await tsImport('./bench/upgrade.mjs', import.meta.url)).benchUpgrade(),

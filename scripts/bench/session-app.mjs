@@ -1,7 +1,6 @@
-// An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory).
+// An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (redis or memory).
 // With APP=page, it shows the number on a page of PAGE_KB with products from SQLite, which loads a script of 650 KB.
-// With APP=cart, the session also has a cart of five items, which each POST changes. With CART_LINES=<n> it has a cart of that many lines,
-// which each click sums up and each POST changes. With UNUSED=1 as well, no click after the first uses that cart.
+// With APP=cart, the session also has a cart of five items, which each POST changes.
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -9,7 +8,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 async function makeSessions() {
-  if (process.env.SESSIONS === 'limpet') return (await import('limpet')).session();
   if (process.env.SESSIONS === undefined) return null;
   const { default: session } = await import('express-session');
   const options = { secret: 'bench', resave: false, saveUninitialized: false, name: 'JSESSIONID' };
@@ -30,30 +28,8 @@ function addToCart(session) {
   session.cart[0].quantity += 1;
 }
 
-const lines = Number(process.env.CART_LINES ?? 0);
-const makeLine = (_, id) => ({
-  id,
-  name: `Product ${id}`,
-  price: id + 0.99,
-  count: 1,
-  tags: ['new', 'sale'],
-  note: 'Wrap it as a gift',
-});
-
-/** Throws if a change of the cart is missing. */
-function useLines({ session, method }) {
-  if (session.count === undefined) session.lines = Array.from({ length: lines }, makeLine);
-  if (process.env.UNUSED) return;
-  const [cart, writes] = [session.lines, session.count ?? 0];
-  let items = 0;
-  for (const line of cart) items += line.count;
-  if (items !== lines + writes) throw new Error(`the cart has ${items} items after ${writes} writes`);
-  if (method === 'POST') cart[writes % lines].count += 1;
-}
-
 function count(req) {
   if (req.session === undefined) return 1;
-  if (lines > 0) useLines(req);
   if (req.method === 'POST') req.session.count = (req.session.count ?? 0) + 1;
   if (req.method === 'POST' && hasCart) addToCart(req.session);
   return req.session.count ?? 0;
