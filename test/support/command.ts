@@ -17,7 +17,10 @@ export interface CommandOptions {
 }
 
 /** The environment of a command that reaches the npm registry: the CA certificates that `vitest.config.ts` withholds from the others. */
-export const registryEnv = { NODE_EXTRA_CA_CERTS: process.env['LIMPET_TEST_REGISTRY_CA_CERTS'] ?? '' };
+export const registryEnv = {
+  // A benchmark runs without Vitest, and still has the variable itself.
+  NODE_EXTRA_CA_CERTS: process.env['LIMPET_TEST_REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS'] ?? '',
+};
 
 /** Runs any program to its end. Never rejects for an exit code. */
 export function runCommand(
