@@ -18,30 +18,14 @@ const failures = [];
 const visits = [];
 let [slowestMs, due, waiting] = [0, 0, 0];
 
-/** A balancer that stops leaves an idle connection open for at least this long. */
-const idleGraceMs = 500;
-/** When the last request on each connection was sent. */
-const lastSentMs = new WeakMap();
-
-/** A request can meet the close of an idle connection, with any server. This repeats it then, as a browser does, but only after the grace. */
-function send(method, cookie) {
-  return new Promise((resolve, reject) => {
-    const sent = request(url, { method, agent, headers: { cookie } }, resolve);
-    let wasIdle = false;
-    sent.on('socket', (socket) => {
-      wasIdle = sent.reusedSocket && performance.now() - lastSentMs.get(socket) >= idleGraceMs;
-      lastSentMs.set(socket, performance.now());
-    });
-    sent.on('response', () => (wasIdle = false));
-    sent.on('error', (error) => (wasIdle ? resolve(send(method, cookie)) : reject(error)));
-    sent.end(method === 'POST' ? 'a=1' : undefined);
-  });
-}
-
 async function visit(method) {
   const user = idle.shift() ?? { cookie: '', visits: 0 };
   const beganMs = performance.now();
-  const response = await send(method, user.cookie);
+  const response = await new Promise((resolve, reject) =>
+    request(url, { method, agent, headers: { cookie: user.cookie } }, resolve)
+      .on('error', reject)
+      .end(method === 'POST' ? 'a=1' : undefined),
+  );
   const body = await text(response);
   slowestMs = Math.max(slowestMs, Math.round(performance.now() - beganMs));
   user.cookie = response.headers['set-cookie']?.map((line) => line.split(';')[0]).join('; ') ?? user.cookie;
