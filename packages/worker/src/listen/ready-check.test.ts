@@ -10,7 +10,8 @@ const steps = vi.hoisted((): string[] => []);
 vi.mock('node:timers/promises', () => ({ setTimeout: async () => void steps.push('pause') }));
 
 /** Checks an app that responds with these statuses in turn. Returns the requests and pauses until it counts as ready. */
-async function checkApp(statuses: number[]): Promise<readonly string[]> {
+async function checkApp(statuses: number[], addressHeader?: string): Promise<readonly string[]> {
+  vi.stubEnv('ADDRESS_HEADER', addressHeader);
   const folder = mkdtempSync(join(tmpdir(), 'limpet-ready-'));
   const socketPath = join(folder, 'app.sock');
   const server = createServer(({ headers }, response) => {
@@ -18,6 +19,7 @@ async function checkApp(statuses: number[]): Promise<readonly string[]> {
     response.writeHead(statuses.shift() ?? 200).end();
   });
   onTestFinished(() => {
+    vi.unstubAllEnvs();
     server.close();
     rmSync(folder, { recursive: true });
   });
@@ -26,16 +28,22 @@ async function checkApp(statuses: number[]): Promise<readonly string[]> {
   return steps.splice(0);
 }
 
-describe('the check of --ready-path', () => {
+test('the check of --ready-path sends no proxied request, which a catch-all route could serve while the app starts', async () => {
+  expect(await checkApp([500, 200])).toEqual(['direct', 'pause', 'direct']);
+});
+
+describe("the check of --ready-path for an app with SvelteKit's ADDRESS_HEADER", () => {
+  const checkWithHeader = (statuses: number[]): Promise<readonly string[]> => checkApp(statuses, 'X-Forwarded-For');
+
   test("pauses before the request with a client's address too, for the sake of rate limiters", async () => {
-    expect(await checkApp([500, 200])).toEqual(['direct', 'pause', 'proxied']);
+    expect(await checkWithHeader([500, 200])).toEqual(['direct', 'pause', 'proxied']);
   });
 
   test('goes on waiting for a failing app that redirects proxied requests', async () => {
-    expect(await checkApp([500, 302, 200])).toEqual(['direct', 'pause', 'proxied', 'pause', 'direct']);
+    expect(await checkWithHeader([500, 302, 200])).toEqual(['direct', 'pause', 'proxied', 'pause', 'direct']);
   });
 
   test('takes the redirect of a direct request for a ready app', async () => {
-    expect(await checkApp([503, 302])).toEqual(['direct', 'pause', 'direct']);
+    expect(await checkWithHeader([503, 302])).toEqual(['direct', 'pause', 'direct']);
   });
 });

@@ -1,6 +1,6 @@
 import { type OutgoingHttpHeaders, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readForwardedDepth } from '../http/sveltekit.ts';
+import { needsAddressHeader, readForwardedDepth } from '../http/sveltekit.ts';
 
 /** Between any two requests, because the app's rate limiter may count them. */
 const pauseMs = 250;
@@ -41,9 +41,13 @@ function addressHeaders(): OutgoingHttpHeaders {
   return { 'x-forwarded-for': addresses.join(', '), 'x-real-ip': '127.0.0.1' };
 }
 
-/** Some apps insist on a client's address, and others hide this path from all who come through a proxy. So either form may pass. */
+/**
+ * Only an app that says that it needs a client's address is also asked with one. Others may hide this path from proxied requests, and a
+ * catch-all route would then make them seem ready.
+ */
 async function askBothWays(check: ReadyCheck): Promise<number | null> {
   const status = await ask(check, {});
+  if (!needsAddressHeader()) return status;
   // With 503, an app says that it is still starting.
   if (status === null || status < 400 || status === 503) return status;
   await pause();
