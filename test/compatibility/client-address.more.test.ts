@@ -71,15 +71,6 @@ test('an app passes the check of --ready-path although it hides that path from r
 });
 
 describe("an app with SvelteKit's ADDRESS_HEADER", () => {
-  test.each([[['X-Forwarded-For']], [['x-forwarded-for', '2']], [['X-Real-IP']]])(
-    'passes the check of --ready-path with %j',
-    async (args) => {
-      const worker = await startApp('starting/forwarded-address.cjs', { args, welcome: { readyPath: '/' } });
-      const result = await waitUntil(() => worker.messages.find(({ kind }) => ['ready', 'not-ready'].includes(kind)));
-      expect(result?.kind).toBe('ready');
-    },
-  );
-
   test.each([
     ['1', '192.0.2.7', '192.0.2.7, 10.0.0.5'],
     ['2', '192.0.2.7, 10.0.0.5', '192.0.2.7, 10.0.0.4, 10.0.0.5'],

@@ -1,11 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage } from 'node:http';
 
-/** Whether SvelteKit's server fails a request that asks for the client's address and has no header with it. */
-export const needsAddressHeader = ({ ADDRESS_HEADER: header } = process.env): boolean => Boolean(header);
-
 /** Which address of X-Forwarded-For, counted from its end, SvelteKit's server takes for the client's. Null if it does not read that header. */
-export function readForwardedDepth({ ADDRESS_HEADER: header, XFF_DEPTH: depth } = process.env): number | null {
+function readForwardedDepth({ ADDRESS_HEADER: header, XFF_DEPTH: depth } = process.env): number | null {
   return header?.toLowerCase() === 'x-forwarded-for' ? Math.max(1, Number.parseInt(depth ?? '', 10) || 1) : null;
 }
 

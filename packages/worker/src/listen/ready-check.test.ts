@@ -28,22 +28,15 @@ async function checkApp(statuses: number[], addressHeader?: string): Promise<rea
   return steps.splice(0);
 }
 
-test('the check of --ready-path sends no proxied request, which a catch-all route could serve while the app starts', async () => {
-  expect(await checkApp([500, 200])).toEqual(['direct', 'pause', 'direct']);
-});
+describe('the check of --ready-path', () => {
+  test.each([undefined, 'X-Forwarded-For'])(
+    'sends no proxied request, which a catch-all route could serve while the app starts (ADDRESS_HEADER=%s)',
+    async (addressHeader) => {
+      expect(await checkApp([500, 200], addressHeader)).toEqual(['direct', 'pause', 'direct']);
+    },
+  );
 
-describe("the check of --ready-path for an app with SvelteKit's ADDRESS_HEADER", () => {
-  const checkWithHeader = (statuses: number[]): Promise<readonly string[]> => checkApp(statuses, 'X-Forwarded-For');
-
-  test("pauses before the request with a client's address too, for the sake of rate limiters", async () => {
-    expect(await checkWithHeader([500, 200])).toEqual(['direct', 'pause', 'proxied']);
-  });
-
-  test('goes on waiting for a failing app that redirects proxied requests', async () => {
-    expect(await checkWithHeader([500, 302, 200])).toEqual(['direct', 'pause', 'proxied', 'pause', 'direct']);
-  });
-
-  test('takes the redirect of a direct request for a ready app', async () => {
-    expect(await checkWithHeader([503, 302])).toEqual(['direct', 'pause', 'direct']);
+  test('takes a redirect for a ready app', async () => {
+    expect(await checkApp([503, 302])).toEqual(['direct', 'pause', 'direct']);
   });
 });
