@@ -110,6 +110,25 @@ describe.each(ways)('--compress with %s', (_, way) => {
     }
   });
 
+  test('compresses nothing for a cross-site request with a cookie', async () => {
+    const url = await start(way, sending(page));
+    const codingFor = async (headers: Record<string, string>) => (await download(url, { headers })).coding;
+    expect(await codingFor({ 'sec-fetch-site': 'cross-site', cookie: 'a=b' })).toBeUndefined();
+    expect(await codingFor({ 'sec-fetch-site': 'cross-site' })).toBe('br');
+  });
+
+  test("leaves a call plain that the app makes to itself with its visitor's headers", async () => {
+    const url: string = await start(way, async (request, response) => {
+      if (request.url === '/api') return sending(page)(request, response);
+      const { host, connection, ...headers } = request.headers;
+      const passed = Object.entries(headers).filter(([name]) => !name.startsWith('limpet-'));
+      const { received } = await download(`${url}api`, { headers: Object.fromEntries(passed) });
+      sending(received)(request, response);
+    });
+    const { coding, body } = await download(url, { headers: { via: '1.1 cdn' } });
+    expect([coding, body.equals(page)]).toEqual(['br', true]);
+  });
+
   test('sends a large script as a gzip stream', async () => {
     const { headers, coding, body } = await download(await start(way, sending(script)));
     expect([coding, headers['content-length'], body.equals(script)]).toEqual(['gzip', undefined, true]);
@@ -250,6 +269,12 @@ describe('--compress', () => {
     expect([headers.vary, headers.etag, received.equals(page)]).toEqual([undefined, '"a"', true]);
     cluster.tell({ ...cluster.welcome, compress: true });
     await expect.poll(async () => (await download(url)).coding).toBe('br');
+  });
+
+  test.each(['fast', 'careful'] as const)('leaves plain HTTP at the TLS port plain, in the %s lane', async (lane) => {
+    const url = await start({ welcome: { ...http2, lane, serverNames: ['shop.example'] } }, sending(page));
+    const [visit, call] = [await download(url), await download(url.replace('https:', 'http:'))];
+    expect([visit.coding, call.coding, call.received.equals(page)]).toEqual(['br', undefined, true]);
   });
 
   test('keeps the length for a client of HTTP/1.0, which could not tell a cut from the end without it', async () => {
