@@ -16,7 +16,7 @@ const remedies = [
   ],
   [
     ['LIMPET_UNKNOWN', 'LIMPET_EXECUTED', 'LIMPET_REPEATED'],
-    'The worker has died or closed the connection during the request. [An `Idempotency-Key`](guarantees.md#idempotency-key) or [a replayable route](guarantees.md#replayable-routes) lets Limpet retry more of such requests.',
+    'The worker has died or closed the connection during the request. [A replayable route](guarantees.md#replayable-routes) lets Limpet retry more of such requests.',
   ],
   [
     ['LIMPET_HANDED_OVER'],

@@ -24,6 +24,20 @@ const pages = {
     res.end(`run ${runs}, count ${count(req)}`);
   },
   '/untouched': (_, res) => res.end(`run ${runs}`),
+  '/rewrite': (req, res) => {
+    req.session.count = Number(req.session.count);
+    res.end(`run ${runs}`);
+  },
+  '/save': async (req, res) => {
+    await req.session.save();
+    res.end(`run ${runs}`);
+  },
+  '/change': (req, res) => res.end(`count ${count(req)}`),
+  '/change-and-save': async (req, res) => {
+    count(req);
+    await req.session.save();
+    res.end(`run ${runs}`);
+  },
   '/large': (req, res) => {
     count(req);
     res.end('x'.repeat(70_000));
@@ -52,6 +66,7 @@ createServer((req, res) => {
   if (path === '/go') return res.end(String(signals.emit('go')));
   if (path === '/runs') return res.end(String(runs));
   runs += 1;
+  res.statusCode = Number(req.url.split('?status=')[1] ?? 200);
   // Never meets session().
   if (path === '/plain') return res.end(`run ${runs}`);
   withSession(req, res, () => pages[path](req, res));

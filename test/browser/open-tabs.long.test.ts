@@ -55,7 +55,7 @@ test('keeps the tabs, sessions and sockets of 20 users through three deploys and
 }, async () => {
   const releases: string[] = [];
   for (const name of ['v1', 'v2', 'v3', 'v4']) releases.push(await buildRelease(name));
-  const flags = ['--keep-old', '1h', '--drain-time', '2s'];
+  const flags = ['--keep-old', '1h', '--drain-time', '2s', '--replayable', 'POST /api/click'];
   const cluster = await startCluster({ app, nodes: 2, folder: releases[0] ?? '', flags });
   const browser = await openBrowser();
   onTestFinished(() => browser.close());

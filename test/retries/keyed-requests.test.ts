@@ -134,6 +134,29 @@ describe('a request with an Idempotency-Key', () => {
   });
 });
 
+describe('a request with an Idempotency-Key that the app refuses', () => {
+  test.each(['/plain', '/untouched', '/stream', '/rewrite', '/save'])(
+    'reaches the app again, also corrected, and is stored once it succeeds: %s',
+    async (path) => {
+      const before = await runs();
+      expect(tell(await send(`${path}?status=503`, keyed('a')))).toBe('503 app');
+      expect(tell(await send(`${path}?status=400`, keyed('a')))).toBe('400 app');
+      expect(tell(await send(path, keyed('a', 'corrected')))).toBe('200 app');
+      await send(path, keyed('a', 'corrected'));
+      expect(await runs()).toBe(before + 3);
+    },
+  );
+
+  test.each(['/change', '/change-and-save'])(
+    'gets its stored refusal if it has changed the session: %s',
+    async (path) => {
+      const first = await send(`${path}?status=500`, keyed('a'));
+      const repeated = await send(path, keyed('a'));
+      expect([repeated.status, repeated.body]).toEqual([500, first.body]);
+    },
+  );
+});
+
 describe('a repetition while the first request runs', () => {
   test('gets 409, and the response afterwards', async () => {
     const first = send('/slow', keyed('a'));
@@ -172,12 +195,12 @@ describe('a repetition while the first request runs', () => {
 describe('a request that an earlier attempt may have run', () => {
   const retried = { attempt: '2', prior: 'nothing' };
 
-  test('runs with a key or on a declared route, and otherwise gets `unknown`', async () => {
-    expect(tell(await send('/untouched', keyed('a'), { internal: retried }))).toBe('200 app');
+  test('runs on a declared route, and otherwise gets `unknown`, also with a key', async () => {
+    expect(tell(await send('/untouched', keyed('a'), { internal: retried }))).toBe('502 unknown');
     expect(tell(await send('/count', null, { internal: retried }))).toBe('201 app');
     expect(tell(await send('/untouched', null, { internal: retried }))).toBe('502 unknown');
     expect(tell(await send('/count', null, { internal: retried, session: null }))).toBe('201 app');
-    expect(tell(await send('/plain', keyed('a'), { internal: retried, session: null }))).toBe('200 app');
+    expect(tell(await send('/plain', keyed('a'), { internal: retried, session: null }))).toBe('502 unknown');
     expect(tell(await send('/plain', null, { internal: retried, session: null }))).toBe('502 unknown');
   });
 

@@ -11,7 +11,9 @@ useRealTimes();
 const folder = mkdtempSync(join(tmpdir(), 'limpet-retry-'));
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  cluster = await startClusterForFile({ flags: ['--replayable', 'POST /declared/*', '--deadline', '60s'] });
+  cluster = await startClusterForFile({
+    flags: ['--replayable', 'POST /declared/*', '--replayable', 'POST /stop-once', '--deadline', '60s'],
+  });
 });
 afterAll(async () => {
   await endClusters();
@@ -61,11 +63,12 @@ function dieOnce(path: string): string {
   return `${path}?flag=${encodeURIComponent(join(folder, `first-${flags}`))}`;
 }
 
-test('a POST with a key is retried, counts once and has its response stored if its worker dies before the commit', async () => {
+test('a POST with a key gets unknown if its worker dies before the commit, and its repetitions count once', async () => {
   await cluster.settled();
   const client = await counted();
   const path = dieOnce('/die-once');
   const headers = { 'idempotency-key': '"first order"' };
+  expect(await client.post(path, '', { headers })).toMatchObject({ status: 502, outcome: 'unknown' });
   const response = await client.post(path, '', { headers });
   expect([response.status, response.json().count]).toEqual([200, 2]);
   const again = await client.post(path, '', { headers });
@@ -85,11 +88,11 @@ test('a POST with a key gets executed at each repetition if its worker dies betw
   client.close();
 });
 
-test('a POST with a key and no session is retried if its worker dies', async () => {
+test('a POST with a key and no session gets unknown if its worker dies', async () => {
   await cluster.settled();
   const client = new Client(cluster.url);
   const response = await client.post(dieOnce('/die-once'), '', { headers: { 'idempotency-key': 'third-order' } });
-  expect([response.status, response.json().count]).toEqual([200, 1]);
+  expect([response.status, response.outcome]).toEqual([502, 'unknown']);
   client.close();
 });
 
@@ -102,11 +105,10 @@ test('a POST to a replayable route is retried and counts once if its worker dies
   client.close();
 });
 
-test('a POST with a key is retried and counts once if its worker is stopped and replaced', async () => {
+test('a POST to a replayable route is retried and counts once if its worker is stopped and replaced', async () => {
   await cluster.settled();
   const client = await counted();
-  const headers = { 'idempotency-key': 'fourth-order' };
-  const response = await client.post(dieOnce('/stop-once'), '', { headers });
+  const response = await client.post(dieOnce('/stop-once'));
   expect([response.status, response.json().count]).toEqual([200, 2]);
   expect(await countOf(client)).toBe(2);
   client.close();

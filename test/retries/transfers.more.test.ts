@@ -3,7 +3,7 @@ import { startCluster } from '../support/cluster.ts';
 import { demoApp, Payer, sendThroughKills } from '../support/load/transfers.ts';
 
 test('200 transfers with keys add up through 10 kills, and their repetitions get the same responses', async () => {
-  const cluster = await startCluster({ app: demoApp });
+  const cluster = await startCluster({ app: demoApp, nodes: 4 });
   const payers = Array.from({ length: 10 }, () => new Payer(cluster.url));
   await Promise.all(payers.map((payer, at) => payer.signIn(`payer ${at}`)));
   let met = 0;

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client, fetchOnce, type TestResponse } from '../support/client.ts';
@@ -8,7 +7,7 @@ const idHeader = 'X-Session-Id';
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('../fixtures/login-app.mjs', import.meta.url));
-  cluster = await startClusterForFile({ app, flags: ['--session-header', idHeader] });
+  cluster = await startClusterForFile({ app, flags: ['--session-header', idHeader, '--replayable', 'POST /click'] });
 });
 afterAll(() => endClusters());
 
@@ -80,8 +79,7 @@ describe('a client with the session id in a header', () => {
   test('keeps data of every type through two kills, and signs out', async () => {
     let id = '';
     const send = async (path: string, options: object = {}): Promise<TestResponse> => {
-      // With a key a POST whose node dies under it may run again, and does so once.
-      const own = { 'idempotency-key': randomUUID(), ...(id !== '' && { [idHeader]: id }) };
+      const own = id === '' ? {} : { [idHeader]: id };
       const headers = { ...(options as { headers?: object }).headers, ...own };
       const response = await fetchOnce(new URL(path, cluster.url), { method: 'POST', ...options, headers });
       id = [response.headers[idHeader.toLowerCase()] ?? id].flat()[0] ?? '';

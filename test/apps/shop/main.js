@@ -12,6 +12,5 @@ globalThis.shop = {
   socket,
   joined: socket.emitWithAck('join'),
   open: async (view) => (await views[view]()).render(),
-  click: async () =>
-    (await fetch('/api/click', { method: 'POST', headers: { 'idempotency-key': `"${crypto.randomUUID()}"` } })).json(),
+  click: async () => (await fetch('/api/click', { method: 'POST' })).json(),
 };

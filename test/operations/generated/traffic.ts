@@ -44,7 +44,7 @@ const refusal = (status: number | undefined, outcome: unknown, body: string): Fa
 const afterKill = {
   /** It runs again, or gets its saved response. */
   repeatable: [],
-  /** A plain POST, or a body of which the balancer has not kept all. */
+  /** A POST, or a body of which the balancer has not kept all. */
   once: ['502 unknown', '502 executed'],
   streamed: ['cut'],
 } as const satisfies Record<string, readonly string[]>;
@@ -90,7 +90,7 @@ export class Tab {
 
   async write(ms: number, isKeyed: boolean): Promise<void> {
     const what = `a ${isKeyed ? 'keyed' : 'plain'} POST of ${ms} ms`;
-    await this.#judge(what, isKeyed ? afterKill.repeatable : afterKill.once, async (sent) => {
+    await this.#judge(what, afterKill.once, async (sent) => {
       const send = () => this.#fetch('POST', this.#path('/write', sent, ms), isKeyed ? keyOf(sent) : {});
       await this.#change(send);
       // A repetition changes nothing.

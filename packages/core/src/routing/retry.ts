@@ -56,7 +56,7 @@ export type AttemptEnd =
 /** The state of a request after a failed attempt, of whose response the client has nothing. */
 export interface RetryInput {
   readonly method: string;
-  /** The client, by an Idempotency-Key, or the operator, by a route, has said that it may run again after a death. */
+  /** The operator has said, with `--replayable`, that it may run again after a death. */
   readonly declared: boolean;
   /** With a session id the new primary's log is asked before anything runs, so every method may be sent there. */
   readonly hasSession: boolean;

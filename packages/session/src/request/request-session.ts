@@ -23,7 +23,7 @@ import {
   warnFailed,
 } from '../engine/engine.ts';
 import { warnOnce } from '../engine/request-errors.ts';
-import type { WorkerRequestContext } from '../runtime/runtime.ts';
+import { isRefusedByApp, type WorkerRequestContext } from '../runtime/runtime.ts';
 import { updateSession } from './draft.ts';
 import {
   abortScope,
@@ -59,6 +59,7 @@ export class RequestSession implements FacadeOwner {
   readonly #engine: Engine;
   readonly #request: RequestId;
   readonly #keyed: IdempotencyDigests | null;
+  readonly #context: Pick<WorkerRequestContext, 'response'>;
   readonly #presented: SessionId | null;
   readonly #hooks: ResponseHooks;
   /** It may be a crawler's request. A user who gets a new id at a sign-in has come back with the old one. */
@@ -77,6 +78,8 @@ export class RequestSession implements FacadeOwner {
   #hasPassedCommitPoint: boolean;
   /** The request has committed at least once. */
   #isLogged = false;
+  /** A commit has stored the request's Idempotency-Key. */
+  #hasStoredKey = false;
   #isFinished = false;
   /** The combined verdicts of the commits that the app has asked for with `save`. */
   #saving: PendingVerdict = safe;
@@ -84,12 +87,14 @@ export class RequestSession implements FacadeOwner {
 
   constructor(
     engine: Engine,
-    { request, keyed }: Pick<WorkerRequestContext, 'request' | 'keyed'>,
+    context: Pick<WorkerRequestContext, 'request' | 'keyed' | 'response'>,
     presented: SessionId | null,
     handle: SessionHandle | null,
     hooks: ResponseHooks,
   ) {
+    const { request, keyed } = context;
     this.#engine = engine;
+    this.#context = context;
     this.#request = request;
     this.#keyed = keyed;
     this.#presented = presented;
@@ -412,8 +417,13 @@ export class RequestSession implements FacadeOwner {
   #needsLogEntry(hasResponse: boolean, isEnd: boolean): boolean {
     const [{ accesses }, isLogged] = [this.#scope, this.#isLogged];
     // The key is committed before the first byte of the response, so that a repeated request does not run again.
-    if (this.#keyed !== null && !isLogged) return true;
+    if (this.#keyed !== null && !isLogged && (isEnd || this.#hooks.isHeadSent()) && this.#needsKey()) return true;
     return (accesses.hasWritten || isLogged || accesses.isCarried) && (hasResponse || (isEnd && !isLogged));
+  }
+
+  /** Whether the key is stored even by a commit that changes nothing. */
+  #needsKey(): boolean {
+    return this.#hasStoredKey || this.#scope.accesses.isCarried || !isRefusedByApp(this.#context);
   }
 
   #commitDraft(handle: SessionHandle, live: SharedAttributes, response: Uint8Array | null): PendingVerdict | null {
@@ -467,13 +477,14 @@ export class RequestSession implements FacadeOwner {
     onMade?: () => void,
   ): PendingVerdict {
     const destroy = replaces === handle.id;
+    const hasKey = this.#keyed !== null && (replaces !== null || !isEmpty(change) || this.#needsKey());
     const made: CommitInput = {
       change,
       carries,
       destroy,
       answer: response,
       bury: destroy ? null : replaces,
-      keyed: this.#keyed,
+      keyed: hasKey ? this.#keyed : null,
       isProvisional: this.#isFirstVisit,
     };
     const verdict = this.#engine.commit(handle, this.#request, made);
@@ -481,6 +492,7 @@ export class RequestSession implements FacadeOwner {
     const isRefused = !(verdict instanceof Promise) && verdict.kind !== 'safe';
     if (!isRefused) {
       this.#isLogged = true;
+      this.#hasStoredKey ||= hasKey;
       this.#scope.accesses.recordCommit();
       onMade?.();
     }

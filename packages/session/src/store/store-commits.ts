@@ -4,6 +4,7 @@ import {
   type Change,
   type Encoded,
   emptyInput,
+  type IdempotencyDigests,
   LimpetError,
   type RequestId,
   type SessionId,
@@ -18,7 +19,13 @@ import {
   schemaAttribute,
   warnOfCappedTimeout,
 } from '../request/hidden-attributes.ts';
-import { currentRuntime, markLoading, randomRequestId, type WorkerRequestContext } from '../runtime/runtime.ts';
+import {
+  currentRuntime,
+  isRefusedByApp,
+  markLoading,
+  randomRequestId,
+  type WorkerRequestContext,
+} from '../runtime/runtime.ts';
 import { andThen, type Pending } from './call-order.ts';
 import { changeExpiry, hasExpired, type WantedExpiry } from './expiry.ts';
 import type { StoreRules } from './store-rules.ts';
@@ -41,6 +48,8 @@ export interface OwnSession {
   readonly isGenerated: boolean;
   /** What the session's request log has of this request. */
   logged: 'nothing' | 'request' | 'response';
+  /** A commit has stored the request's Idempotency-Key. */
+  hasStoredKey: boolean;
   /** The request has recorded a use. */
   isUsed: boolean;
   /** A write has found that somebody else has ended the session. */
@@ -193,10 +202,11 @@ export class StoreCommits {
   /** Adds a request's Idempotency-Key or its response to the request log, where no change has taken them along. */
   logRequest(own: OwnSession, response: Uint8Array | null): PendingVerdict {
     const { handle, context, logged } = own;
-    const isNeeded = logged === 'nothing' ? context.keyed !== null : logged === 'request' && response !== null;
+    const keyed = keyOf(own, false);
+    const isNeeded = logged === 'nothing' ? keyed !== null : logged === 'request' && response !== null;
     if (!isNeeded || handle === null || handle.deleted || handle.mark.version === 0) return safe;
     own.logged = response === null ? 'request' : 'response';
-    const input = { ...emptyInput, answer: response, keyed: context.keyed, isFollowing: logged !== 'nothing' };
+    const input = { ...emptyInput, answer: response, keyed, isFollowing: logged !== 'nothing' };
     return andThen(this.#rules.engine().commit(handle, context.request, input), (verdict) =>
       // The request's changes are stored in both cases. Only its response is not kept for a retry.
       verdict.kind === 'gone' || (verdict.kind === 'unwritable' && logged !== 'nothing') ? safe : verdict,
@@ -208,14 +218,15 @@ export class StoreCommits {
     const engine = this.#rules.engine();
     const { own, carries } = write;
     const isNew = handle.mark.version === 0;
-    const { change, isDispensable } = this.#changeOf(handle, write);
+    const { change, hasValues, isDispensable } = this.#changeOf(handle, write);
     // The request that has created a session must not make it pass for one that came back.
     if (!isNew && !write.isByCreator) engine.touch(handle);
     if (own !== null) own.isUsed = true;
     if (change.set.size + change.remove.length === 0) return safe;
     const limits = currentRuntime()?.sizeLimits ?? sessionLimitsDefault;
     assertSessionFits(handle, change, limits);
-    const [keyed, bury] = [own?.context.keyed ?? null, own?.replaces ?? null];
+    const bury = own?.replaces ?? null;
+    const keyed = own && keyOf(own, hasValues || bury !== null);
     const input = {
       change,
       destroy: false,
@@ -231,7 +242,11 @@ export class StoreCommits {
       if (verdict.kind === 'gone') return this.#afterEnd(write);
       if (isDispensable && keyed === null && isLackOfRoom(verdict)) return bury === null ? safe : this.end(bury, null);
       if (verdict.kind !== 'safe') return verdict;
-      if (own !== null) [own.logged, own.replaces] = [answer === null ? 'request' : 'response', null];
+      if (own !== null) {
+        own.logged = answer === null ? 'request' : 'response';
+        own.hasStoredKey ||= keyed !== null;
+        own.replaces = null;
+      }
       watchSize(handle, limits);
       warnOfCappedTimeout(handle);
       return verdict;
@@ -239,10 +254,13 @@ export class StoreCommits {
   }
 
   /**
-   * `isDispensable`: the response is right without this change. It only prolongs the session, or creates one with nothing but a cookie, which
-   * could be evicted at once.
+   * `hasValues`: it changes more than the cookie. `isDispensable`: the response is right without this change. It only prolongs the session,
+   * or creates one with nothing but a cookie, which could be evicted at once.
    */
-  #changeOf(handle: SessionHandle, write: StoreWrite): { readonly change: Change; readonly isDispensable: boolean } {
+  #changeOf(
+    handle: SessionHandle,
+    write: StoreWrite,
+  ): { readonly change: Change; readonly hasValues: boolean; readonly isDispensable: boolean } {
     const { attributes } = handle;
     // A write is committed once, so its map is completed in place.
     const set = write.set;
@@ -265,7 +283,7 @@ export class StoreCommits {
     }
     const isDispensable =
       handle.mark.version === 0 ? isEmpty && write.isNew && write.own !== null : !hasValues && !expiry.isSetting;
-    return { change: { set, remove }, isDispensable };
+    return { change: { set, remove }, hasValues, isDispensable };
   }
 
   #afterEnd({ own, set, remove }: StoreWrite): Verdict {
@@ -312,6 +330,10 @@ function generationOf({ attributes }: SessionHandle, sid: string): unknown {
   const stored = attributes.get(generationAttribute);
   return (stored && (decode(stored) as { readonly generation?: unknown } | null))?.generation ?? sid;
 }
+
+/** The Idempotency-Key that a commit of the request stores. */
+const keyOf = ({ context, hasStoredKey }: OwnSession, isChange: boolean): IdempotencyDigests | null =>
+  isChange || hasStoredKey || !isRefusedByApp(context) ? context.keyed : null;
 
 const isLogged = (own: OwnSession | null): boolean => own !== null && own.logged !== 'nothing';
 

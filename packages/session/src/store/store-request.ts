@@ -142,6 +142,7 @@ export class StoreRequest implements Participant, Caller {
       readMark: null,
       isGenerated,
       logged: 'nothing',
+      hasStoredKey: false,
       isUsed: false,
       hasEnded: false,
       isClosed: false,
