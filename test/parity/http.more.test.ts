@@ -330,13 +330,16 @@ describe('the socket', () => {
     expect(new Set(seen)).toEqual(new Set([200]));
   });
 
-  test.each(['destroy', 'end', 'setTimeout'])('lets no finished request %s that of another client', async (by) => {
-    const seen = await expectSame(hosts, async (host) => {
-      await repeat(() => send(host, '/keep'));
-      return (await send(host, `/act-late?by=${by}`, { method: 'POST' })).body;
-    });
-    expect(seen).toBe('unharmed');
-  });
+  test.each(['destroy', 'end', 'setTimeout', 'write'])(
+    'lets no finished request %s that of another client',
+    async (by) => {
+      const seen = await expectSame(hosts, async (host) => {
+        await repeat(() => send(host, '/keep'));
+        return (await send(host, `/act-late?by=${by}`, { method: 'POST' })).body;
+      });
+      expect(seen).toBe('unharmed');
+    },
+  );
 });
 
 describe('the server', () => {

@@ -146,11 +146,12 @@ const routes = {
     json(res, [socket.user, socket[Symbol.for('user')], socket.listenerCount('error'), socket.timeout || 0]),
   '/pause': ({ socket }, res) => res.end('paused', () => socket.pause()),
   '/keep': (req, res) => {
-    late.push(req);
+    late.push(req.socket);
     res.end('kept');
   },
   '/act-late': (_, res, { query }) => {
-    for (const { socket } of late) socket[query.get('by')](...(query.get('by') === 'setTimeout' ? [1] : []));
+    const args = { setTimeout: [1], write: ['late'] }[query.get('by')] ?? [];
+    for (const socket of late) socket[query.get('by')](...args);
     late = [];
     setTimeout(() => res.end('unharmed'), 50);
   },
