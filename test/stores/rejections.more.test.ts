@@ -78,6 +78,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
         kind === 'redis' ? `library.createClient({ url: '${urlOf(link)}' })` : `new library('${urlOf(link)}')`;
       const { node } = await openLogged(kind === 'url' ? urlOf(link) : writeClientModule(old, kind, client));
       const id = await begin(node, { n: 1 });
+      await ask(old, 'MIGRATE', '127.0.0.1', String(successor.port), node.record(id)?.name ?? '', '0', '60000', 'COPY');
       link.redirect(successor.port);
       await ask(old, 'REPLICAOF', '127.0.0.1', String(successor.port));
       expect(await write(node, id, { m: 1 })).toBe('safe');

@@ -403,7 +403,8 @@ describe.skipIf(!hasProgram('redis-server') || !hasProgram('memcached'))(
       closed.jar.delete('JSESSIONID-last');
       await server.restart();
       for (const { ask } of leaving) expect([await ask(a, 'me'), await ask(b, 'me')]).toEqual(['nobody', 'nobody']);
-      for (const { ask } of staying) expect(await ask(a, 'me')).toBe('bob');
+      // Only a worker that is told of ends writes its sessions back.
+      for (const { ask } of staying) expect(await ask(a, 'me')).toBe(kind === 'a Redis URL' ? 'bob' : 'nobody');
     });
   },
 );

@@ -118,7 +118,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect([await read(await openAnother(), old), await a.settle(5_000)]).toEqual([{ n: 2 }, 0]);
   });
 
-  test('refuses the sessions of a dead server until it is back, and then writes them again from memory', async () => {
+  test('refuses the sessions of a dead server until it is back, and then writes none of them back', async () => {
     const a = await openAnother({ timeoutMs: 800 });
     const ids = await Promise.all(Array.from({ length: 60 }, (_, n) => begin(a, { n })));
     const [server] = servers;
@@ -138,7 +138,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect(refused).toBeLessThan(40);
     await server?.restart();
     await until(async () => !(await seen()).includes('refused'), 'the server to be back');
-    // The server has restarted empty, and this node still had the sessions cached.
-    expect(await Promise.all(ids.map((id) => read(a, id)))).toEqual(ids.map((_, n) => ({ n })));
+    // The server has restarted empty. This node has the sessions cached, but another may have ended them.
+    expect((await Promise.all(ids.map((id) => read(a, id)))).filter((one) => one === null)).toHaveLength(refused);
   });
 });

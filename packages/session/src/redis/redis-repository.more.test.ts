@@ -87,6 +87,21 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     },
   );
 
+  test("brings no ended session back after a restart through the app's own client, by a read or by a late write", async () => {
+    const a = await openNode(moduleOf('redis'));
+    opened.push(a);
+    const b = await openAnother();
+    const [idle, running] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
+    const request = nextRequest();
+    const held = await a.open(running, request);
+    for (const id of [idle, running]) expect(await write(b, id, {}, { destroy: true })).toBe('safe');
+    await redis.restart();
+    expect(await read(a, idle)).toBeNull();
+    expect(held && (await a.commit(held, request, inputOf({ n: 2 })))).toEqual({ kind: 'gone' });
+    a.close(running, request);
+    expect([await read(a, running), await read(b, running), await read(b, idle)]).toEqual([null, null, null]);
+  });
+
   test("reconnects the app's own client after it has given up", async () => {
     const file = join(redis.folder, 'giving-up.mjs');
     const options = `{ socket: { port: ${redis.port}, reconnectStrategy: false } }`;

@@ -77,6 +77,8 @@ export class CachedSession extends OpenRecord {
   /** The engine's epoch, and `performance.now()`, when the repository last showed that it has the session. */
   seenIn = 0;
   seenAtMs = 0;
+  /** The repository was reporting the changes of other processes then. */
+  wasTracked = false;
   /** Another process may have changed or ended the session since it was loaded, or has served its user. */
   isSuperseded = false;
   /** When it expires in the repository, in milliseconds since the epoch. */
@@ -120,7 +122,8 @@ export class CachedSession extends OpenRecord {
     this.#storedKeys = new Map(record.kept);
   }
 
-  markSeen(epoch: number): void {
+  markSeen(epoch: number, isTracked: boolean): void {
+    this.wasTracked = isTracked;
     this.seenIn = epoch;
     this.seenAtMs = performance.now();
   }

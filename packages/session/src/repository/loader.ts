@@ -63,7 +63,7 @@ export class Loader {
         cache.put(session);
         if (stored === null) return Promise.resolve(session.safety).then(() => session);
         session.isSuperseded = load.isOutrun;
-        session.markSeen(epoch());
+        session.markSeen(epoch(), client.isTracking);
         return session;
       }),
     };

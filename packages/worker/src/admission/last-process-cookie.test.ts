@@ -90,9 +90,9 @@ describe('with memcached or an own Redis client', () => {
   const browser = { 'accept-language': 'en' };
 
   function meet(headers: object, held: object | null, statusCode = 200) {
-    let isRestored = true;
-    const doubt = (_: SessionId, _wasElsewhere?: boolean, mayHaveEnded?: boolean): void => {
-      isRestored = !mayHaveEnded;
+    let wasElsewhere = false;
+    const doubt = (_: SessionId, isFromElsewhere = false): void => {
+      wasElsewhere = isFromElsewhere;
     };
     const last = new LastProcessCookie({
       engine: { doubt },
@@ -102,7 +102,7 @@ describe('with memcached or an own Redis client', () => {
     });
     const context = { session: id, participant: { held: () => held }, response: { statusCode } } as unknown as Context;
     const getsCookie = last.meet({ headers } as IncomingMessage, context)() !== '';
-    return { getsCookie, isRestored };
+    return { getsCookie, wasElsewhere };
   }
 
   test('a program gets the cookie once its session has ended, and not for a failure of the store', () => {
@@ -111,11 +111,11 @@ describe('with memcached or an own Redis client', () => {
   });
 
   test('a program that sends the cookie beside its session gets the next one', () => {
-    expect(meet({ cookie: 'sid-last=other.0' }, living)).toEqual({ getsCookie: true, isRestored: false });
+    expect(meet({ cookie: 'sid-last=other.0' }, living)).toEqual({ getsCookie: true, wasElsewhere: true });
   });
 
-  test('a lost session is restored for a program without the cookie, but not for such a browser', () => {
-    expect(meet({ 'accept-language': '*' }, living)).toEqual({ getsCookie: false, isRestored: true });
-    expect(meet(browser, living)).toEqual({ getsCookie: true, isRestored: false });
+  test('a browser without the cookie gets it, and a program does not', () => {
+    expect(meet({ 'accept-language': '*' }, living)).toEqual({ getsCookie: false, wasElsewhere: false });
+    expect(meet(browser, living)).toEqual({ getsCookie: true, wasElsewhere: false });
   });
 });
