@@ -59,6 +59,12 @@ export async function checkToken(): Promise<boolean> {
   return status.ok;
 }
 
+/** The token for a request that also works without one: only if this cluster has accepted it. */
+export async function acceptedToken(): Promise<string | undefined> {
+  const isAccepted = sessionStorage.getItem(hashKey) !== null && (await checkToken());
+  return isAccepted ? (token() ?? undefined) : undefined;
+}
+
 export const watchToken = (changed: () => void): void => addEventListener(key, changed);
 
 export type ApiResult<T> =
@@ -93,14 +99,20 @@ async function request<T>(path: string, options: RequestInit, token?: string): P
 }
 
 /** Reads `path` repeatedly while the page is visible. Null until its first response, and without a path. */
-export function usePolled<T>(path: string | null, everyMs: number, token?: string): ApiResult<T> | null {
+export function usePolled<T>(
+  path: string | null,
+  everyMs: number,
+  token?: string | typeof acceptedToken,
+): ApiResult<T> | null {
   const [last, setLast] = useState<{ readonly path: string; readonly result: ApiResult<T> } | null>(null);
   useEffect(() => {
     if (path === null) return;
     let isStopped = false;
     let timer = 0;
     const poll = async (): Promise<void> => {
-      const result = document.hidden ? null : await apiGet<T>(path, token);
+      const result = document.hidden
+        ? null
+        : await apiGet<T>(path, typeof token === 'function' ? await token() : token);
       if (isStopped) return;
       if (result !== null) setLast({ path, result });
       timer = window.setTimeout(poll, everyMs);

@@ -1,7 +1,7 @@
 import type { FollowedSession } from '@limpet/supervisor';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { listOf } from '../style/format.ts';
-import { apiGet } from './api.ts';
+import { acceptedToken, apiGet } from './api.ts';
 
 /** One session, and where it has been since it is followed. */
 export interface TrackedSession {
@@ -28,7 +28,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
     if (name === null) return setFollowed(null);
     const poll = async (): Promise<void> => {
       const turn = ++asked.current;
-      const answer = await apiGet<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`);
+      const answer = await apiGet<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`, await acceptedToken());
       // A response from before the view change is still used, unless a newer one has arrived.
       if (wanted.current !== name || turn < shown.current) return;
       shown.current = turn;

@@ -1,5 +1,5 @@
 import type { FollowedSession, HeaviestResult } from '@limpet/supervisor';
-import { usePolled } from '../live/api.ts';
+import { acceptedToken, usePolled } from '../live/api.ts';
 import type { TrackedSession } from '../live/follow-session.ts';
 import { countOf, formatBytes, formatTime, listOf } from '../style/format.ts';
 
@@ -25,7 +25,7 @@ export function SessionsPanel({ followed, followSession }: SessionsProps) {
 }
 
 function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
-  const result = usePolled<HeaviestResult>('/api/sessions?top=5', lookMs);
+  const result = usePolled<HeaviestResult>('/api/sessions?top=5', lookMs, acceptedToken);
   const heaviest = result?.ok ? result.body.sessions : [];
   const most = heaviest[0]?.bytes ?? 1;
   const submit = (event: SubmitEvent): void => {

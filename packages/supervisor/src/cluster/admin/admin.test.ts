@@ -75,6 +75,19 @@ describe('the access control of the admin port', () => {
     expect([without.body.includes('whole id'), withToken.body.includes('whole id')]).toEqual([false, true]);
   });
 
+  test.each(['/api/sessions', '/api/sessions/ecbe225e'])(
+    'shows the names of attributes only with the token: %s',
+    async (path) => {
+      const without = await port.ask(path);
+      const withToken = await port.ask(path, { headers: port.authorization });
+      expect([without.code, without.body.includes('isAdmin'), withToken.body.includes('isAdmin')]).toEqual([
+        200,
+        false,
+        true,
+      ]);
+    },
+  );
+
   test('refuses a change by GET with 405', async () => {
     port.desiredState.splice(0);
     const { code, headers } = await port.ask('/api/nodes/n1/kill', { headers: port.authorization });
