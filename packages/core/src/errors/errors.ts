@@ -114,7 +114,7 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'the session may have {max} bytes and would have at least {bytes}, of which "{name}" takes {heaviest}: nothing of the change is saved; keep such data elsewhere and its key in the session, or raise --session-bytes',
+    text: 'the session {excess}: nothing of the change is saved; keep such data elsewhere and its key in the session, or {remedy}',
   },
   LIMPET_NOT_COPYABLE: {
     fault: 'app',

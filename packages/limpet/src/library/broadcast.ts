@@ -88,7 +88,7 @@ function encodeCopyable(channel: string, message: unknown): Encoded {
   try {
     return encode('message', message);
   } catch (error) {
-    if (!(error instanceof LimpetError) || error.code !== 'LIMPET_NOT_COPYABLE') throw error;
+    if (!(error instanceof LimpetError) || error.detail.path === undefined) throw error;
     throw new LimpetError('LIMPET_MESSAGE_NOT_COPYABLE', { ...error.detail, channel: JSON.stringify(channel) });
   }
 }

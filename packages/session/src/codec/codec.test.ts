@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm';
 import { LimpetError } from '@limpet/core';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decode, depthMax, encode, isSameEncoding } from './codec.ts';
+import { decode, encode, isSameEncoding } from './codec.ts';
 import { asCopyable } from './storable.ts';
 
 const again = (value: unknown): unknown => decode(encode('x', value));
@@ -116,7 +116,6 @@ describe('the codec with values that it refuses', () => {
     items = [];
   }
   const loop = new Proxy({ a: 1 }, {});
-  const deep = (levels: number): unknown => (levels === 0 ? 1 : { d: deep(levels - 1) });
   const refused: readonly (readonly [string, unknown, string])[] = [
     ['a function', () => 1, 'cart: a function'],
     ['a nested function', { items: [1, 2, 3, { callback() {} }] }, 'cart.items[3].callback: a function (callback)'],
@@ -135,7 +134,6 @@ describe('the codec with values that it refuses', () => {
     ['a proxy', { odd: { one: loop } }, 'cart.odd.one: a Proxy'],
     ['a named property of an array', Object.assign([1], { fn: () => 1 }), 'cart[fn]: a function'],
     ['a key that needs quotes', { 'a b': () => 1 }, 'cart["a b"]: a function'],
-    ['too deep', deep(depthMax + 1), `: data nested deeper than ${depthMax} levels`],
   ];
 
   test.each(refused)('names the path of %s', (_, value, expected) => {

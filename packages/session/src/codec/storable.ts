@@ -1,6 +1,5 @@
 import { types } from 'node:util';
-import { LimpetError } from '@limpet/core';
-import { depthMax, inspectValue, shapeOf } from './codec.ts';
+import { depthMax, inspectValue, isTooDeep, refusalOf, shapeOf } from './codec.ts';
 
 /**
  * What a store that keeps JSON gives back for the value: undefined for one that JSON leaves out. Throws LIMPET_NOT_COPYABLE where
@@ -22,8 +21,11 @@ function stringifyAs(attribute: string, value: unknown): string {
     // In an object, because `toJSON` is passed the name of its property.
     return JSON.stringify({ [attribute]: value });
   } catch (cause) {
+    // JSON runs out of stack some thousand levels down.
+    const found = cause instanceof RangeError ? inspectValue(attribute, value) : 0;
+    if (isTooDeep(found)) throw refusalOf(attribute, found);
     const why = cause instanceof Error ? cause.message.split('\n', 1)[0] : 'it throws';
-    throw new LimpetError('LIMPET_NOT_COPYABLE', { path: attribute, what: `a value without JSON (${why})` }, cause);
+    throw refusalOf(attribute, { path: attribute, what: `a value without JSON (${why})` }, cause);
   }
 }
 

@@ -3,6 +3,7 @@ import {
   type IdempotencyDigests,
   idleTimeoutAttribute,
   LimpetError,
+  printable,
   type RequestId,
   type SessionId,
 } from '@limpet/core';
@@ -87,7 +88,7 @@ export function abortScope(last: SessionScope): void {
 export function assertChangeable({ isOver, handle, accesses }: SessionScope, attribute: string): void {
   if (isOver || handle?.deleted) {
     accesses.hasWritten = true;
-    throw new LimpetError('LIMPET_SESSION_GONE', { attribute });
+    throw new LimpetError('LIMPET_SESSION_GONE', { attribute: printable(attribute) });
   }
   if (accesses.isAborted) throw new LimpetError('LIMPET_SESSION_LOG_FULL');
 }
