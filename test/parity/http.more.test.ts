@@ -71,10 +71,10 @@ describe('a request', () => {
   });
 
   test('gains the headers of a proxy, and loses those of one connection', async () => {
-    const headers = { TE: 'trailers', 'Proxy-Authorization': 'x', 'X-Real-IP': '192.0.2.1' };
+    const headers = { TE: 'trailers', 'Proxy-Authorization': 'x', 'X-Forwarded-User': 'anna' };
     const names = async (host: Host) => Object.keys((await jsonOf<SeenRequest>(host, '/request', { headers })).headers);
     await expectDifference('request headers', hosts, async (host) => (await names(host)).sort(), {
-      node: ['connection', 'host', 'proxy-authorization', 'te', 'x-real-ip'],
+      node: ['connection', 'host', 'proxy-authorization', 'te', 'x-forwarded-user'],
       limpet: ['connection', 'host', ...added],
     });
   });

@@ -43,14 +43,18 @@ function expectedFields(request: ReadRequest, host: string): readonly Field[] {
     kept.push([name, isCookie ? cookies : isCounted ? String(Number(value) - 1) : value]);
   }
   const via = [...valuesOf(request.fields, 'via'), `${request.version} <cluster>`].join(', ');
-  return [
-    ['host', host],
-    ...kept,
-    ['Via', via],
+  const own: readonly Field[] = [
     ['X-Forwarded-For', '127.0.0.1'],
     ['X-Forwarded-Proto', 'http'],
     ['X-Forwarded-Host', host],
   ];
+  // The rig's clients are programs on this machine.
+  const claimed = [...own.map(([name]) => name), 'X-Real-IP'].flatMap((name): readonly Field[] => {
+    const values = valuesOf(request.fields, name.toLowerCase());
+    return values.length === 0 ? [] : [[name, values.join(', ').replace(/^ +| +$/g, '')]];
+  });
+  const unclaimed = own.filter(([name]) => !claimed.some(([other]) => other === name));
+  return [['host', host], ...kept, ['Via', via], ...unclaimed, ...claimed];
 }
 
 /** The request line, fields and body that the worker must get, as one comparable text. */

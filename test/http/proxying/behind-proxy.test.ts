@@ -39,7 +39,7 @@ const received = (name: string): readonly string[] => valuesOf(rig.upstream.requ
 
 describe.each(['auto', 'careful'] as const)('a proxy, in the lane %s', (lane) => {
   test.each([
-    ['is named once with the option if it reports TLS and is not trusted', [], 'https', ['Secure cookies']],
+    ['is named once with the option if it reports TLS and is not trusted', [], 'https', ['plain HTTP']],
     ['is not named if it is trusted', ['loopback'], 'https', []],
     ['is named once if it reports clients over plain HTTP and is not trusted', [], 'http', ['one address for all']],
   ])('%s', async (_, trustProxy, protocol, causes) => {
@@ -85,13 +85,28 @@ describe('X-Forwarded-* and Forwarded', () => {
     expect(dropped.flatMap(received)).toEqual([]);
   });
 
-  test('of anybody else are replaced by what the connection shows', async () => {
-    await start({ trustProxy: ['10.0.0.0/8', 'linklocal'] });
-    await rig.ask(request('/', spoofed));
-    expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
+  test('of another machine are replaced by what the connection shows', async () => {
+    await start({ proxyProtocol: true });
+    await send([line + request('/', spoofed)]);
+    expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
     expect(received('x-forwarded-proto')).toEqual(['http']);
     expect(received('x-forwarded-host')).toEqual(['a']);
-    expect([...relayed, ...dropped].flatMap(received)).toEqual([]);
+    expect([...relayed, ...dropped, 'limpet-local'].flatMap(received)).toEqual([]);
+  });
+
+  test.each([
+    ['auto', []],
+    ['careful', []],
+    ['auto', ['shop.example']],
+  ] as const)('of a local program reach the app, and Limpet believes none: lane %s, names %j', async (lane, names) => {
+    await start({ trustProxy: ['10.0.0.0/8', 'linklocal'], lane, serverNames: names });
+    await rig.ask(request('/', spoofed));
+    expect(received('x-forwarded-for')).toEqual(['1.1.1.1, 2.2.2.2:99']);
+    expect(received('x-forwarded-proto')).toEqual(['https']);
+    expect(received('x-forwarded-host')).toEqual(['shop.example']);
+    expect(relayed.map(received)).toEqual([[], [], ['5.5.5.5']]);
+    expect(dropped.flatMap(received)).toEqual([]);
+    expect(received('limpet-client')).toEqual([expect.stringMatching(/^127\.0\.0\.1 \d+ http$/)]);
   });
 });
 
@@ -226,7 +241,7 @@ describe('with the PROXY protocol, the balancer', () => {
   test('neither expects nor reads a header from an untrusted address', async () => {
     await start({ proxyProtocol: true, trustProxy: ['10.0.0.0/8'] });
     expect((await send([get])).responses.finals[0]?.status).toBe(200);
-    expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
+    expect(received('limpet-client')).toEqual([expect.stringMatching(/^127\.0\.0\.1 /)]);
     expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
     expect(rig.upstream.requests).toHaveLength(1);
   });

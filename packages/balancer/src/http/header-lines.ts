@@ -130,6 +130,12 @@ export class HeaderLines {
     return HeaderLines.ofList(this.list.filter((_, at) => !isDropped(this.names[at >> 1] ?? '')));
   }
 
+  /** These lines in place of those that have their names. `list`: alternating name and value. */
+  with(list: readonly string[]): HeaderLines {
+    const { names } = HeaderLines.ofList(list);
+    return HeaderLines.ofList(this.without((name) => names.includes(name)).list.concat(list));
+  }
+
   first(name: string): string | undefined {
     const line = this.names.indexOf(name);
     if (line === -1) return undefined;

@@ -32,7 +32,13 @@ test.each(['fast', 'careful'] as const)(
       response.writeHead(421, { 'Content-Length': 5 }).end('hello');
     });
     const [port] = await rig.serve([poolOf([n1])], { welcome: { lane } });
-    const lines = ['X-Forwarded-For: 8.8.8.8', 'Limpet-Session: x', 'Limpet_Request: y', 'X-Kept: z', 'Cookie: a=b'];
+    const claims = [
+      'X-Forwarded-For: 8.8.8.8',
+      'X-Forwarded-Proto: https',
+      'X-Forwarded-Host: b',
+      'X-Real-IP: 8.8.8.8',
+    ];
+    const lines = [...claims, 'Limpet-Session: x', 'Limpet_Request: y', 'X-Kept: z', 'Cookie: a=b'];
     const response = await raw(port, get('/shop?x=1', lines));
     expect(response).toMatchObject({ status: 421, body: 'hello' });
     expect(response.head).toContain('X-Own: 1');
@@ -45,7 +51,9 @@ test.each(['fast', 'careful'] as const)(
       'x-kept': 'z',
       'x-forwarded-for': '127.0.0.1',
       'x-forwarded-proto': 'http',
+      'x-forwarded-host': 'a.example',
     });
+    expect(headers['x-real-ip']).toBeUndefined();
     expect(headers).toMatchObject({ 'cdn-loop': expect.stringMatching(/^limpet-[0-9a-f]{8}$/) });
     expect(headers.via).toBeUndefined();
     expect(rawHeaders.filter((_, at) => at % 2 === 0 && /^limpet/i.test(rawHeaders[at] ?? ''))).toEqual([]);

@@ -43,6 +43,7 @@ export function internalLines(
 ): string {
   const first = info.prior === null ? attemptLines(info) : attemptLines(info) + line(internalHeaders.prior, info.prior);
   let lines = cache.internalLinesOf(first, head.client, session);
+  if (head.localLines !== undefined) lines += line(internalHeaders.local, 1);
   if (hasOtherSessions) lines += line(internalHeaders.others, 1);
   if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
   if (info.announcesStart) lines += line(internalHeaders.admit, 1);

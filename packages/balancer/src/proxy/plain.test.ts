@@ -42,10 +42,10 @@ describe('plain path', () => {
       'Limpet-Session: forged',
       'limpet_session: forged',
       'X_Forwarded_For: 6.6.6.6',
-      'X-Forwarded-For: 6.6.6.6',
-      'X-Forwarded-Proto: https',
+      'X_Forwarded_Proto: https',
       'Forwarded: for=6.6.6.6',
-      'X-Real-IP: 6.6.6.6',
+      'X-Forwarded-User: anna',
+      'Limpet-Local: 1',
       'Cookie: a=1',
       'Cookie: JSESSIONID=forged',
       'X-Kept: 1',
@@ -60,7 +60,8 @@ describe('plain path', () => {
       'limpet_session',
       'x_forwarded_for',
       'forwarded',
-      'x-real-ip',
+      'x-forwarded-user',
+      'limpet-local',
       'limpet-session',
     ]) {
       expect(names).not.toContain(gone);

@@ -108,7 +108,7 @@ function isLiving(engine: Engine, text: string): boolean {
   return handle !== null;
 }
 
-/** Whether the client used TLS. X-Forwarded-Proto comes from the balancer, which does not pass on an untrusted client's value. */
+/** Whether the client used TLS. X-Forwarded-Proto comes from the balancer, a trusted proxy or a program on this machine. */
 function isSecure(req: IncomingMessage): boolean {
   if ((req.socket as Partial<TLSSocket> | undefined)?.encrypted) return true;
   const forwarded = req.headers['x-forwarded-proto'];

@@ -1,5 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage } from 'node:http';
+import { isFromLocalProgram } from './internal-head.ts';
 
 /** Which address of X-Forwarded-For, counted from its end, SvelteKit's server takes for the client's. Null if it does not read that header. */
 function readForwardedDepth({ ADDRESS_HEADER: header, XFF_DEPTH: depth } = process.env): number | null {
@@ -13,8 +14,13 @@ export function watchAddressHeader(warn: (text: string) => void): void {
   const channel = 'http.server.request.start';
   let hasWarned = false;
   const onRequest = (started: unknown): void => {
-    const { headers } = (started as { readonly request: IncomingMessage }).request;
-    if (hasWarned || String(headers['x-forwarded-for']).split(',').length <= depth) return;
+    const { request } = started as { readonly request: IncomingMessage };
+    if (
+      hasWarned ||
+      isFromLocalProgram(request) ||
+      String(request.headers['x-forwarded-for']).split(',').length <= depth
+    )
+      return;
     hasWarned = true;
     // Node 20 skips the next subscriber if one leaves while a message is published.
     queueMicrotask(() => unsubscribe(channel, onRequest));
