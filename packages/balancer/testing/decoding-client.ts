@@ -15,6 +15,8 @@ export class Download {
   trailers: NodeJS.Dict<string | string[]> = {};
   /** Null until the head has come. */
   stream: Readable | null = null;
+  /** Called before any of the body is read. */
+  onHead = (): void => {};
   /** What the protocol says about the end, whatever the coding says. */
   readonly ended: Promise<'whole' | 'cut'>;
   readonly #pieces: Buffer[] = [];
@@ -51,6 +53,7 @@ export class Download {
     this.status = status ?? 0;
     this.headers = headers;
     this.stream = stream.on('data', (piece: Buffer) => this.#pieces.push(piece));
+    this.onHead();
   }
 
   get coding(): string | undefined {

@@ -3,12 +3,14 @@ import { readFileSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
+import { assetBytesMax, assetsBytesMax, batchBytesMax, draftsBytesMax } from '../limits/limits.ts';
 import { CompressingDownstream } from './compressing-downstream.ts';
+import { KnownAssets } from './known-assets.ts';
 
 /** A client that keeps what it gets. */
 class RecordingClient implements Downstream {
@@ -190,4 +192,221 @@ test('an exception at the end of a turn cuts only this response', async () => {
   down.write(text);
   await turn();
   expect([client.ends, client.bytes]).toEqual([['cut'], 0]);
+});
+
+/** Sends files through one table of known files, as an upstream that obeys backpressure. */
+class Site {
+  readonly #assets = new KnownAssets();
+
+  begin(length: number, { path = '/app.js', accepted = 'gzip, br', status = 200, lines = scriptLines } = {}) {
+    const client = new RecordingClient();
+    const request = { method: 'GET', path, lines: HeaderLines.ofList(['Accept-Encoding', accepted]) } as RequestHead;
+    const down = new CompressingDownstream(client, request, this.#assets);
+    down.relay(readResponseHead('GET', status, 'OK', [...lines, 'Content-Length', String(length)]));
+    return { down, client };
+  }
+
+  async send(body: Buffer, options: Parameters<Site['begin']>[1] = {}): Promise<RecordingClient> {
+    const { down, client } = this.begin(body.length, options);
+    // A turn passes before the body, so that only a known file gets Brotli.
+    await turn();
+    for (let at = 0; at < body.length; at += 50_000) await writeAndWait(down, body.subarray(at, at + 50_000));
+    await end(down);
+    return client;
+  }
+
+  /** Whether the file's head is held back. This sends no body, and so teaches nothing. */
+  async knows(length: number, path = '/app.js'): Promise<boolean> {
+    const { down, client } = this.begin(length, { path });
+    await turn();
+    down.clientLeft();
+    return client.status === 0;
+  }
+
+  async teach(body: Buffer, path = '/app.js'): Promise<void> {
+    await this.send(body, { path });
+    await this.send(body, { path });
+    await expect.poll(() => this.knows(body.length, path), { interval: 1, timeout: 20_000 }).toBe(true);
+  }
+
+  /** Files are compressed in their order, so all earlier ones are done when a new one is known. */
+  settle(): Promise<void> {
+    return this.teach(text, `/${randomBytes(8).toString('hex')}`);
+  }
+}
+
+const scriptLines = ['Content-Type', 'text/javascript', 'ETag', '"a"'];
+
+const writeAndWait = (down: Downstream, piece: Buffer): Promise<void> =>
+  new Promise((drained) => {
+    down.listener = { clientLeft: () => {}, drained };
+    if (down.write(piece)) drained();
+  });
+
+const end = (down: CompressingDownstream): Promise<void> =>
+  new Promise((sent) => {
+    down.end();
+    down.close(sent);
+  });
+
+function changed(body: Buffer, at: number): Buffer {
+  const copy = Buffer.from(body);
+  copy.writeUInt8(body.readUInt8(at) ^ 1, at);
+  return copy;
+}
+
+describe('a file that the app sends again and again', () => {
+  const script = Buffer.alloc(300_000, text);
+
+  test('arrives as the app has sent it, wherever it differs or is cut, and however its client reads', async () => {
+    const seen = new Set<string>();
+    const files = fc
+      .array(pieces, { minLength: 1, maxLength: 12, size: 'max' })
+      .map((all) => Buffer.concat([text, ...all]));
+    const places = fc.option(fc.oneof(fc.constantFrom(0, -1), fc.nat(1_000_000)), { freq: 2 });
+    const steps = fc.array(fc.tuple(sizes, fc.boolean(), fc.boolean()), { minLength: 1 });
+    const property = fc.asyncProperty(
+      files,
+      places,
+      places,
+      steps,
+      codings,
+      async (file, differs, cuts, plan, accepted) => {
+        const site = new Site();
+        await site.teach(file);
+        const placeOf = (place: number): number => (place + file.length) % file.length;
+        const whole = differs === null ? file : changed(file, placeOf(differs));
+        const body = cuts === null ? whole : whole.subarray(0, placeOf(cuts));
+        const { down, client } = site.begin(file.length, { accepted });
+        const reader = setInterval(() => client.listener?.drained?.(), 1);
+        for (let at = 0, step = 0; at < body.length; step += 1) {
+          const [size = 0, pauses, hasRoom = true] = plan[step % plan.length] ?? [];
+          client.hasRoom = hasRoom;
+          const next = at + Math.max(size, step * step);
+          await writeAndWait(down, body.subarray(at, next));
+          if (pauses) await turn();
+          at = next;
+        }
+        if (cuts === null) await end(down);
+        else down.cut();
+        await settle();
+        clearInterval(reader);
+        const [coding, length] = [client.lines.first('content-encoding'), client.lines.first('content-length')];
+        const received = client.decode(cuts !== null);
+        expect(client.ends).toEqual([cuts === null ? 'end' : 'cut']);
+        expect(received.equals(cuts === null ? body : body.subarray(0, received.length))).toBe(true);
+        expect([undefined, ...accepted.split(', ')]).toContain(coding);
+        if (cuts !== null) expect([undefined, String(file.length)]).toContain(length);
+        else expect([undefined, String(client.bytes)]).toContain(length);
+        if (cuts === null && differs === null && accepted.includes('br'))
+          expect([coding, length]).toEqual(['br', String(client.bytes)]);
+        if (accepted.includes('br')) seen.add(`${differs === null ? 'equal' : 'other'} ${client.ends}`);
+      },
+    );
+    await fc.assert(property, { numRuns: 250 });
+    expect([...seen].sort()).toEqual(['equal cut', 'equal end', 'other cut', 'other end']);
+  });
+
+  test('keeps the headers of each response', async () => {
+    const site = new Site();
+    await site.teach(script);
+    const { lines } = await site.send(script, { path: '/app.js?v=2', lines: [...scriptLines, 'Set-Cookie', 'a=b'] });
+    expect(['content-encoding', 'set-cookie', 'etag'].map((name) => lines.first(name))).toEqual(['br', 'a=b', 'W/"a"']);
+  });
+
+  test.each([
+    ['a page', { lines: ['Content-Type', 'text/html', 'ETag', '"a"'] }, 'gzip'],
+    ['an error', { status: 404 }, 'gzip'],
+    ['a client that prefers gzip', { accepted: 'gzip, br;q=0.5' }, 'gzip'],
+    ['no-transform', { lines: [...scriptLines, 'Cache-Control', 'no-transform'] }, undefined],
+    ['a range', { status: 206 }, undefined],
+  ])('is not used for %s', async (_, options, coding) => {
+    const site = new Site();
+    await site.teach(script);
+    expect((await site.send(script, options)).lines.first('content-encoding')).toBe(coding);
+  });
+
+  test('is not compressed ahead if it differs for each user, or is too large', async () => {
+    const site = new Site();
+    const large = Buffer.alloc(assetBytesMax + 1);
+    for (let user = 0; user < 4; user += 1) {
+      await site.send(changed(script, user));
+      await site.send(large);
+    }
+    await site.settle();
+    expect([await site.knows(script.length), await site.knows(large.length)]).toEqual([false, false]);
+  });
+
+  test('is learned anew when it changes under the same tag', async () => {
+    const site = new Site();
+    const next = changed(script, 7);
+    await site.teach(script);
+    await site.send(next);
+    await site.teach(next);
+    const client = await site.send(next);
+    expect([client.lines.first('content-encoding'), client.decode().equals(next)]).toEqual(['br', true]);
+  });
+
+  test.each([
+    ['is equal', null],
+    ['differs in its last byte', 999_999],
+  ])('goes to a client without room in small pieces if it %s', async (_, place) => {
+    const site = new Site();
+    const file = randomBytes(1_000_000);
+    await site.teach(file);
+    const body = place === null ? file : changed(file, place);
+    const { down, client } = site.begin(file.length);
+    client.hasRoom = false;
+    down.write(body.subarray(0, -1));
+    down.write(body.subarray(-1));
+    let isSent = false;
+    void end(down).then(() => {
+      isSent = true;
+    });
+    for (let before = 0; client.ends.length === 0; client.listener?.drained?.()) {
+      await settle().then(settle);
+      expect(client.bytes - before).toBeLessThan(2.1 * batchBytesMax);
+      expect(isSent).toBe(client.ends.length > 0);
+      before = client.bytes;
+    }
+    expect([client.ends, client.decode().equals(body)]).toEqual([['end'], true]);
+  });
+
+  test('is learned although a visitor stalls in it, and many have left others early', async () => {
+    const site = new Site();
+    for (let left = 0; left * assetBytesMax <= draftsBytesMax; left += 1) {
+      for (const leave of ['clientLeft', 'cut'] as const) {
+        const { down } = site.begin(assetBytesMax, { path: `/${leave}/${left}.js` });
+        down.write(text);
+        down[leave]();
+      }
+    }
+    site.begin(script.length).down.write(script.subarray(0, 1_000));
+    await site.teach(script);
+  });
+
+  test('is left to a later response while others take all room for collecting', async () => {
+    const site = new Site();
+    const others = Array.from({ length: draftsBytesMax / assetBytesMax }, (_, at) =>
+      site.begin(assetBytesMax, { path: `/${at}` }),
+    );
+    for (let visit = 0; visit < 3; visit += 1) await site.send(script);
+    for (const { down } of others) down.clientLeft();
+    await site.settle();
+    expect(await site.knows(script.length)).toBe(false);
+  });
+
+  test('evicts the least recently used file that no client is reading', async () => {
+    const site = new Site();
+    const file = Buffer.alloc(assetBytesMax);
+    const paths = Array.from({ length: assetsBytesMax / assetBytesMax - 1 }, (_, at) => `/${at}.js`);
+    await site.teach(file, '/read.js');
+    const reader = site.begin(file.length, { path: '/read.js' });
+    for (const path of paths) await site.teach(file, path);
+    reader.down.clientLeft();
+    const known = (all: readonly string[]) => Promise.all(all.map((path) => site.knows(file.length, path)));
+    expect(await known(['/read.js', ...paths])).toEqual([true, ...paths.map((_, at) => at > 0)]);
+    await site.teach(file, '/new.js');
+    expect(await known(['/read.js', '/1.js'])).toEqual([false, true]);
+  });
 });

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
@@ -75,6 +75,24 @@ async function writeUntilHeld(response: ServerResponse): Promise<Buffer> {
   return Buffer.concat(written);
 }
 
+/** Hardly shrinks, and is too large for the buffers of a socket. */
+const binary = randomBytes(4_000_000);
+const lastByteChanged = (body: Buffer): Buffer =>
+  Buffer.concat([body.subarray(0, -1), Buffer.from([(body.at(-1) ?? 0) ^ 1])]);
+
+/** Serves a file until the balancer knows it. Returns its URL, and `next`, which takes the responses from then on. */
+async function startWithKnown(way: Way, file: Buffer, more: Partial<Welcome> = {}) {
+  const site = { url: '', next: (response: ServerResponse): unknown => response.end(file) };
+  const lines = { 'Content-Type': 'text/javascript', 'Content-Length': file.length, ETag: '"a"' };
+  // The table of known files outlives a test's cluster, so each test has a path of its own.
+  site.url = (await start(way, (_, response) => void site.next(response.writeHead(200, lines)), more)) + randomUUID();
+  const first = await download(site.url);
+  const isKnown = ({ coding, received }: Download): boolean =>
+    coding === 'br' && received.length < first.received.length;
+  await expect.poll(() => download(site.url).then(isKnown), { timeout: 20_000 }).toBe(true);
+  return site;
+}
+
 const fast: Way = { welcome: { lane: 'fast' } };
 const ways: readonly (readonly [string, Way])[] = [
   ['the fast lane', fast],
@@ -132,6 +150,49 @@ describe.each(ways)('--compress with %s', (_, way) => {
   test('sends a large script as a gzip stream', async () => {
     const { headers, coding, body } = await download(await start(way, sending(script)));
     expect([coding, headers['content-length'], body.equals(script)]).toEqual(['gzip', undefined, true]);
+  });
+
+  test.each([
+    ['small', page],
+    ['large', script],
+    ['incompressible', binary],
+  ])('sends a known %s file with its length, and one that differs in its last byte as it is', async (_, file) => {
+    const site = await startWithKnown(way, file);
+    const { headers, received, body } = await download(site.url);
+    expect([headers['content-length'], headers.etag, body.equals(file)]).toEqual([
+      String(received.length),
+      'W/"a"',
+      true,
+    ]);
+    const other = lastByteChanged(file);
+    site.next = (response) => response.end(other);
+    expect((await download(site.url)).body.equals(other)).toBe(true);
+  });
+
+  test('shows that a known file was broken off', async () => {
+    const site = await startWithKnown(way, script);
+    site.next = (response) => response.write(script.subarray(0, -1), () => response.destroy());
+    expect(await new Download(site.url).ended).toBe('cut');
+  });
+
+  test('logs a known file when its slow reader has got all of it, or has left', async () => {
+    const site = await startWithKnown(way, binary);
+    const file = join(cluster.folder, 'access.log');
+    cluster.tell({ ...cluster.welcome, accessLog: 'json', accessLogFile: file });
+    const log = (): string => readFileSync(file, { encoding: 'utf8', flag: 'a+' });
+    await expect.poll(() => download(site.url, { method: 'HEAD' }).then(log)).not.toBe('');
+    const pause = async (name: string): Promise<Download> => {
+      const client = new Download(site.url, { headers: { 'user-agent': name } });
+      client.onHead = () => client.stream?.pause();
+      await until(() => client.status === 200);
+      return client;
+    };
+    const [slow, leaving] = [await pause('slow'), await pause('leaving')];
+    leaving.stream?.destroy();
+    await expect.poll(log).toContain('"agent":"leaving"');
+    slow.stream?.resume();
+    expect([await slow.ended, slow.body.equals(binary)]).toEqual(['whole', true]);
+    await expect.poll(log).toMatch(new RegExp(`"bytes":${slow.received.length},.*"agent":"slow"`));
   });
 
   test('passes on what the app has compressed itself', async () => {
@@ -305,6 +366,19 @@ describe('--compress', () => {
     const { coding, body } = await download(url);
     expect([attempts, coding, body.equals(page)]).toEqual([2, 'br', true]);
   });
+
+  test.each(['fast', 'careful'] as const)(
+    'sends known files to pipelined requests whole, in the %s lane',
+    async (lane) => {
+      const { url } = await startWithKnown({ welcome: { lane } }, binary);
+      const { port, pathname } = new URL(url);
+      const ask = (more = ''): string => `GET ${pathname} HTTP/1.1\r\nHost: a\r\nAccept-Encoding: br\r\n${more}\r\n`;
+      const { text } = await raw(Number(port), ask() + ask() + ask('Connection: close\r\n'));
+      const known = (await download(url)).received.toString('latin1');
+      const bodies = text.split(/HTTP\/1\.1 200 OK\r\n.*?\r\n\r\n/s).slice(1);
+      expect(bodies.map((body) => body === known)).toEqual([true, true, true]);
+    },
+  );
 
   test('serves pipelined requests in their order', async () => {
     const { port } = new URL(

@@ -1,5 +1,6 @@
-// Each call compresses at once, so nothing waits in zlib, and a response holds none of zlib's memory between two calls.
-import { brotliCompressSync, constants, crc32, deflateRawSync } from 'node:zlib';
+// A response's bytes are compressed at once, so nothing waits in zlib, and it holds none of zlib's memory between two calls.
+import { promisify } from 'node:util';
+import { brotliCompress, brotliCompressSync, constants, crc32, deflateRawSync } from 'node:zlib';
 import type { Coding } from './negotiation.ts';
 
 /** A result that fits into one of zlib's buffers keeps all of it alive while a slow client reads. A longer one is copied to its exact size. */
@@ -14,6 +15,15 @@ const gzipLevel = 2;
 export function compressWhole(coding: Coding, body: Buffer): Buffer {
   if (coding === 'gzip') return new GzipEncoder().end(body);
   return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: brotliParams });
+}
+
+/** A fifth smaller than nginx's gzip in twice its time. Quality 10 saves another tenth, and takes 25 times as long. */
+const assetParams = { [constants.BROTLI_PARAM_QUALITY]: 6, [constants.BROTLI_PARAM_LGWIN]: 20 };
+
+/** Brotli for a file that is kept, made in the thread pool. The result has memory of its own, of exactly its size. */
+export async function compressWell(body: Buffer): Promise<Buffer> {
+  const compressed = await promisify(brotliCompress)(body, { params: assetParams });
+  return Buffer.alloc(compressed.length, compressed);
 }
 
 const noBytes: Buffer = Buffer.alloc(0);

@@ -30,6 +30,14 @@ export const compressedBytesMin = 1024;
 export const batchBytesMax = 64 * 1024;
 /** Full batches that are compressed in one turn of the event loop. Each takes about 2 ms. */
 export const fullBatchesPerTurn = 8;
+/** The largest file that is compressed once and kept. */
+export const assetBytesMax = 4 * 1024 * 1024;
+/** Total size of the kept files, plain and compressed. Above that, the least recently used one is evicted. */
+export const assetsBytesMax = 24 * 1024 * 1024;
+/** Total size of the files that are being collected, or wait to be compressed. Further ones are left to a later response. */
+export const draftsBytesMax = 2 * assetBytesMax;
+/** Files that have passed once, and whose checksum is remembered. */
+export const assetChecksumsMax = 4_096;
 /** Requests that may wait for a connection to one member. Further ones get a 503. */
 export const queueMax = 1_024;
 /** Requests that may wait for one node under --node-requests. Further ones get a 503. */
