@@ -7,13 +7,14 @@ import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchCrowd } from './bench/crowds/crowd.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchSessionLog } from './bench/session-log.mjs';
-import { benchPage } from './bench/site/page.mjs';
+import { benchFirstVisit, benchPage } from './bench/site/page.mjs';
 import { benchQuiet } from './bench/stacks/quiet.mjs';
 import { benchWrite } from './bench/stacks/write.mjs';
 
 /** A benchmark stays only while a page cites its figures, or while it guards the path of every request. */
 const parts = {
   page: benchPage,
+  'first-visit': benchFirstVisit,
   write: benchWrite,
   express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.

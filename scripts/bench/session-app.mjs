@@ -1,5 +1,6 @@
 // An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (redis or memory).
 // With APP=page, it shows the number on a page of PAGE_KB with products from SQLite, which loads a script of 650 KB.
+// With BUILD, it serves that folder's files.
 // With APP=cart, the session also has a cart of five items, which each POST changes.
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -91,6 +92,7 @@ async function makeExpress() {
   const { default: express } = await import('express');
   const app = express();
   app.disable('x-powered-by').disable('etag');
+  if (process.env.BUILD) app.use(express.static(process.env.BUILD));
   if (withSession !== null) app.use(withSession);
   app.all('/', process.env.APP === 'page' ? await makePage() : (req, res) => res.json({ count: count(req) }));
   if (process.env.APP === 'page') {

@@ -1,4 +1,5 @@
 // Requests as a browser sends them: a visit opens a connection with TLS 1.3 and HTTP/2, makes ten requests on it, and closes it.
+import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { createSecureContext } from 'node:tls';
 import { brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
@@ -41,6 +42,23 @@ function openVisit(origin) {
   const session = connect(origin, { secureContext, servername: siteName, rejectUnauthorized: false, settings });
   session.on('error', () => {}).once('connect', () => session.setLocalWindowSize(15 * 2 ** 20));
   return { session, begun: 0, running: 0 };
+}
+
+/** Gets the page on a new connection, and then all of its files at once. Returns the bytes of the bodies as they were sent. */
+export async function visitFirst(origin, files) {
+  const { session } = openVisit(origin);
+  let bytes = 0;
+  const get = async (path) => {
+    const stream = session.request({ ':path': path, ...fields });
+    const [head] = await once(stream, 'response');
+    if (head[':status'] !== 200 || (!head['content-encoding'] && head['content-length'] >= 1024))
+      throw new Error(`${path} is no compressed 200`);
+    for await (const piece of stream) bytes += piece.length;
+  };
+  await get('/');
+  await Promise.all(files.map(get));
+  session.close();
+  return bytes;
 }
 
 /** So many bytes of a compressed page contain the app's counter. To decode more would take processor time from the sides. */

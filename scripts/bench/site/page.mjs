@@ -1,14 +1,17 @@
-// An ordinary page on a site with HTTPS: its CPU time at full load and at a third of it, the wait for it in Chromium, and overlapping
-// changes. It needs Node 22.13 or later.
+// An ordinary page on a site with HTTPS: its CPU time at full load and at a third of it, and overlapping changes. Also a first visit to
+// it: its CPU time, and the wait in Chromium. Both need Node 22.13 or later.
+// BUILD=<the folder of a static build, as of Vite> gives the first visit that build's index.html, and the scripts and styles that it names.
 // CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
 // those versions of Limpet. Name this clone there to see the noise.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, percentile, printTable, pssMb, residentMb } from '../cluster.mjs';
 import { copyOtherBuilds, isSelected, pick } from '../selection.mjs';
 import { peerSettings } from '../settings.mjs';
 import { appFile, startLimpet, startPeer } from '../stacks/setups.mjs';
 import { createLoad } from '../write-load.mjs';
-import { BrowserAgent, requestsPerVisit } from './browser.mjs';
+import { BrowserAgent, requestsPerVisit, visitFirst } from './browser.mjs';
 import { measureOverlap } from './overlap.mjs';
 import { siteFlags, sitePeer, startBehind } from './sides.mjs';
 import { measureWaits } from './wait.mjs';
@@ -119,27 +122,61 @@ function print(title, results) {
     console.log(`  ${name.padEnd(44)}${cells.map((text) => text.padStart(12)).join('')}`);
 }
 
+/** Starts the sides of a case, and stops them after `act`. */
+async function withSides(one, act) {
+  const sides = [];
+  try {
+    for (const [name, start] of shuffle(listSides(one))) {
+      const setup = await start();
+      const agent = one.isPlain ? undefined : new BrowserAgent();
+      sides.push({ name, ...setup, agent, load: createLoad({ url: setup.url, agent }, users) });
+    }
+    await act(sides.sort((a, b) => a.name.localeCompare(b.name)));
+  } finally {
+    for (const { load, stop } of sides) {
+      load.close();
+      await stop();
+    }
+  }
+}
+
 export async function benchPage() {
   for (const one of pick(cases, 'CASES', ['usual']).map((name) => cases[name])) {
-    const sides = [];
-    try {
-      for (const [name, start] of shuffle(listSides(one))) {
-        const setup = await start();
-        const agent = one.isPlain ? undefined : new BrowserAgent();
-        sides.push({ name, ...setup, agent, load: createLoad({ url: setup.url, agent }, users) });
-      }
-      sides.sort((a, b) => a.name.localeCompare(b.name));
+    await withSides(one, async (sides) => {
       await measure(sides, one);
-      if (!one.isMain || process.env.FULL_ONLY) continue;
-      await measureWaits(sides);
+      if (!one.isMain || process.env.FULL_ONLY) return;
       const losers = [];
       for (const side of sides) losers.push([side.name, await measureOverlap(side, overlappingUsers)]);
       printTable(`users who lose one of two overlapping changes, of ${overlappingUsers}`, losers);
-    } finally {
-      for (const { load, stop } of sides) {
-        load.close();
-        await stop();
-      }
-    }
+    });
   }
+}
+
+function listFiles(build) {
+  const page = readFileSync(join(build, 'index.html'), 'utf8');
+  return [...new Set(page.match(/(?<=(?:src|href)=")\/[^"]+\.(?:js|css)(?=")/g))];
+}
+
+const [firstVisitsPerTurn, firstVisitsAtOnce] = [48, 8];
+
+export function benchFirstVisit() {
+  const { BUILD: build } = process.env;
+  const files = build === undefined ? ['/script.js'] : listFiles(build);
+  const runTurn = async ({ url, agent: { received } }) => {
+    let left = firstVisitsPerTurn;
+    const loop = async () => {
+      while (left-- > 0) {
+        const bytes = await visitFirst(url, files);
+        received.bytes += bytes;
+        received.responses += 1;
+      }
+    };
+    await Promise.all(Array.from({ length: firstVisitsAtOnce }, loop));
+  };
+  return withSides(cases.usual, async (sides) => {
+    await takeTurns(sides, warmUpTurns, runTurn);
+    const runRound = () => takeTurns(sides, turnsPerRound, runTurn).then(() => turnsPerRound * firstVisitsPerTurn);
+    print(`a first visit, of ${1 + files.length} requests`, await measureRounds(sides, runRound));
+    if (!process.env.FULL_ONLY) await measureWaits(sides, files);
+  });
 }

@@ -1,4 +1,4 @@
-// The wait for a page and its script in Chromium, on a throttled line and with an empty cache. LOADS sets how often each side is loaded.
+// The wait for a page and its files in Chromium, on a throttled line and with an empty cache. LOADS sets how often each side is loaded.
 import { tsImport } from 'tsx/esm/api';
 import { percentile, printTable } from '../cluster.mjs';
 
@@ -11,7 +11,7 @@ const lines = {
 };
 
 /** The time until the load event, and the bytes of the bodies as sent and as decoded. */
-async function load(browser, url, { megabits, latencyMs }) {
+async function load(browser, url, files, { megabits, latencyMs }) {
   const context = await browser.newContext();
   try {
     const page = await context.newPage();
@@ -24,14 +24,20 @@ async function load(browser, url, { megabits, latencyMs }) {
       downloadThroughput: bytesPerSecond,
       uploadThroughput: bytesPerSecond,
     });
+    const errors = [];
+    page.on('pageerror', (error) => errors.push(error));
     await page.goto(url);
-    return await page.evaluate(() => {
-      if (globalThis.axe === undefined) throw new Error("the page's script has not run");
+    if (errors.length > 0) throw errors[0];
+    return await page.evaluate((paths) => {
       const [navigation] = performance.getEntriesByType('navigation');
-      const both = [navigation, ...performance.getEntriesByName(new URL('/script.js', navigation.name).href)];
-      const [sent, decoded] = ['encodedBodySize', 'decodedBodySize'].map((size) => both.map((one) => one[size]));
+      const all = paths.flatMap((path) => performance.getEntriesByName(new URL(path, navigation.name).href));
+      if (all.length === 0 || all.some((one) => one.decodedBodySize === 0)) throw new Error('a file has not loaded');
+      const [sent, decoded] = ['encodedBodySize', 'decodedBodySize'].map((size) => [
+        navigation[size],
+        all.reduce((bytes, one) => bytes + one[size], 0),
+      ]);
       return { ms: navigation.loadEventStart, sent, decoded };
-    });
+    }, files);
   } finally {
     await context.close();
   }
@@ -46,16 +52,16 @@ function describe(results) {
   return `${median} s (${least} to ${most}), ${kilobytes(sent)} for ${kilobytes(decoded)}`;
 }
 
-export async function measureWaits(sides) {
+export async function measureWaits(sides, files) {
   const { openBrowser } = await tsImport('../../../test/support/browser.ts', import.meta.url);
   const browser = await openBrowser(['--ignore-certificate-errors']);
   try {
     for (const [name, line] of Object.entries(lines)) {
       const results = sides.map(() => []);
       for (let turn = 0; turn < loads; turn += 1)
-        for (const [at, { url }] of sides.entries()) results[at].push(await load(browser, url, line));
+        for (const [at, { url }] of sides.entries()) results[at].push(await load(browser, url, files, line));
       printTable(
-        `the page and its script in Chromium, ${name} (${line.megabits} Mbit/s, ${line.latencyMs} ms): median of ${loads} loads`,
+        `the page and its files in Chromium, ${name} (${line.megabits} Mbit/s, ${line.latencyMs} ms): median of ${loads} loads`,
         sides.map((side, at) => [side.name, describe(results[at])]),
       );
     }
