@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { readConfigFile } from './config-file.ts';
+import { loadSettings } from './resolve-options.ts';
 
 let folder = '';
 beforeEach(() => {
@@ -93,4 +94,53 @@ test('ignores no-break spaces and old line ends in YAML', async () => {
   expect(await read('limpet.config.yaml', '# mine\rport:\u00a01\rpools:\r \u00a0a:\r  \u00a0 hosts: [b c]\r')).toEqual(
     values,
   );
+});
+
+test.each([
+  ['a value contains an alias of itself at line 1, column 17', 'yaml', 'replayable: &p [*p]'],
+  ['a value contains an alias of itself at line 2', 'yaml', 'pools: &p\n  <<: *p'],
+  ['"replayable" contains itself', 'mjs', 'const p = []; p.push(p); export default { replayable: p };'],
+  [
+    '"pools" contains itself, or is nested more than 32 levels deep',
+    'json',
+    `{ "pools": ${'['.repeat(40)}${']'.repeat(40)} }`,
+  ],
+  ['a value contains itself, or is nested more than 32 levels deep', 'json', '['.repeat(100_000)],
+  ['a value is nested too deeply', 'yaml', '- '.repeat(10_000)],
+  ['it is larger than 1 MiB', 'yaml', '#'.repeat(2 ** 20 + 1)],
+])('says that %s in a .%s file', async (cause, ending, text) => {
+  await expect(read(`limpet.config.${ending}`, text)).rejects.toThrow(cause);
+});
+
+const numbered = (count: number, line: (at: number) => string): string =>
+  Array.from({ length: count }, (_, at) => line(at)).join('\n');
+
+test('refuses YAML merges that double at each step', async () => {
+  const steps = numbered(40, (at) => `x-${at + 1}: &a${at + 1} { <<: [*a${at}, *a${at}] }`);
+  await expect(read('limpet.config.yaml', `x-0: &a0 {}\n${steps}`)).rejects.toThrow(
+    'its aliases expand to more than 1 MiB',
+  );
+});
+
+// In quadratic time, each of these would take minutes.
+test.each([
+  ['YAML', 'yaml', numbered(30_000, (at) => `k${at}: 1`)],
+  ['YAML with aliases', 'yaml', numbered(15_000, (at) => `k${at}: &a${at} 1\nx-${at}: *a${at}`)],
+  ['JSON', 'json', `{${numbered(60_000, (at) => `"k${at}": 1,`)}}`],
+])('lists only the first of very many unknown keys in %s', async (_, ending, text) => {
+  writeFileSync(join(folder, `limpet.config.${ending}`), text);
+  const error = await loadSettings({ flags: new Map(), environment: {}, folder, problems: [] }).catch(String);
+  expect(error).toMatch(/unknown key "k49" in \S+\n {2}- there may be more$/);
+});
+
+test('refuses a long JSON string that is not closed', async () => {
+  await expect(read('limpet.config.json', `"${'\\"'.repeat(400_000)}`)).rejects.toThrow('JSON needs a value at line 1');
+});
+
+test('refuses pools whose hosts and paths make too many routes', async () => {
+  const names = Array.from({ length: 1_000 }, (_, at) => `a${at}`);
+  const pools = { a: { upstream: 'n1=http://a', hosts: names, paths: names.map((name) => `/${name}`) } };
+  writeFileSync(join(folder, 'limpet.config.json'), JSON.stringify({ pools }));
+  const loading = loadSettings({ flags: new Map(), environment: {}, folder, problems: [] });
+  await expect(loading).rejects.toThrow('has 1000000 pairs of a host and a path: at most 100000');
 });

@@ -2,10 +2,10 @@ import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
-import type { ErrorCode } from 'yaml';
-import { findLine, type KeyPosition } from '../parsing/fields.ts';
+import { findLine } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
-import { readText } from './text-files.ts';
+import { parseYaml } from '../parsing/yaml-text.ts';
+import { readText, textBytesMax } from './text-files.ts';
 import { describeUntrusted, findUntrusted } from './trusted-path.ts';
 
 export interface ConfigFile {
@@ -54,7 +54,7 @@ export function loadInProcess(appOwners: readonly number[] = []): ConfigLoader {
     throw new Error(`${describeUntrusted(untrusted)}, so root does not trust it: ${remedy}`);
   };
   return {
-    readText(path) {
+    async readText(path) {
       assertTrusted(path);
       return readText(path);
     },
@@ -82,6 +82,8 @@ export async function readConfigFile(
   if (typeof values !== 'object' || values === null || Array.isArray(values)) {
     throw refuse(path, `it must hold one object with options as keys, such as { "nodes": 4 }`);
   }
+  const [deep] = Object.entries(values).find(([, value]) => isTooDeep(value)) ?? [];
+  if (deep !== undefined) throw refuse(path, `"${deep}" ${tooDeep}`);
   const file: ConfigFile = { path, folder: dirname(path), values: { ...values }, ...lines };
   const { app = null } = file.values;
   if (app === null) return file;
@@ -107,7 +109,7 @@ async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
   if (!existsSync(path)) throw refuse(path, 'there is no such file');
   const kind = extname(path).toLowerCase();
   try {
-    if (kind === '.yaml' || kind === '.yml') return await parseYaml(await loader.readText(path));
+    if (kind === '.yaml' || kind === '.yml') return await parseYaml(await loader.readText(path), textBytesMax);
     if (kind === '.json' || kind === '.jsonc') {
       const { value, keys } = parseJson(await loader.readText(path));
       return { values: value, lineOf: (wanted) => findLine(keys, wanted) };
@@ -117,62 +119,23 @@ async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
       return { values: await loader.importModule(path) };
     }
   } catch (error) {
+    // The parsers recurse, so the stack ends them before their result can be checked.
+    if (error instanceof RangeError && kind !== '.mjs') throw refuse(path, `a value ${tooDeep}`, error);
     throw refuse(path, error instanceof Error ? error.message : String(error), error);
   }
   throw refuse(path, 'its name must end in .yaml, .json or .mjs');
 }
 
-const yamlRemedies: { readonly [Code in ErrorCode]?: string } = {
-  DUPLICATE_KEY: ': keep one of the two',
-  BLOCK_AS_IMPLICIT_KEY:
-    ': put the value in quotes if it ends with a colon, or has one before a space; otherwise check the indentation',
-  BAD_SCALAR_START: ': put the value in quotes',
-};
+/** No option is nested a quarter as deeply. Readers and messages walk a value by recursion. */
+const depthMax = 32;
 
-async function parseYaml(text: string): Promise<ParsedConfig> {
-  // The parser is loaded only when there is a YAML file.
-  const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument, visit } = await import('yaml');
-  const lines = new LineCounter();
-  // Tags such as !!binary would produce values that a JSON file cannot express.
-  const document = parseDocument(withPlainBlanks(text), { merge: true, resolveKnownTags: false, lineCounter: lines });
-  const problems = [...document.errors, ...document.warnings];
-  // The lines after the first only repeat the position as a source excerpt.
-  const texts = problems.map(({ code, message }) => message.split(/:?\n/, 1)[0] + (yamlRemedies[code] ?? ''));
-  visit(document, {
-    Alias(_, alias) {
-      if (alias.resolve(document) !== undefined) return;
-      const { line } = lines.linePos(alias.range?.[0] ?? 0);
-      texts.push(`the alias at line ${line} has no anchor before it: put a value that begins with * in quotes`);
-    },
-  });
-  if (texts.length > 0) throw new Error(texts.join('; '));
-  // Positions are resolved lazily, because nested aliases would expand to a huge table.
-  const placesIn = (node: unknown): readonly KeyPosition[] => {
-    if (isAlias(node)) return placesIn(node.resolve(document));
-    if (!isMap(node)) return [];
-    const pairs = node.items.flatMap(({ key, value }) => (isScalar(key) ? [{ key, value }] : []));
-    const merged = pairs
-      .filter(({ key }) => isMergeKey(key.value))
-      .flatMap(({ value }) => (isSeq(value) ? value.items : [value]).flatMap(placesIn));
-    const own = pairs.map(({ key, value }) => ({
-      name: String(key.value),
-      line: lines.linePos(key.range?.[0] ?? 0).line,
-      get inside() {
-        return placesIn(value);
-      },
-    }));
-    return [...own, ...merged];
-  };
-  // A file that is empty or has only comments sets no options.
-  return { values: document.toJS() ?? {}, lineOf: (keys) => findLine(placesIn(document.contents), keys) };
-}
+/** Also true of a value that contains itself, which a module can export. */
+const isTooDeep = (value: unknown, depth = 0): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (depth === depthMax || Object.values(value).some((inner) => isTooDeep(inner, depth + 1)));
 
-/** Text copied from web pages may have no-break spaces around a key, which YAML would read as part of a string. */
-const withPlainBlanks = (text: string): string =>
-  text.replace(/^[ \u00a0-]*(?:[\w.$-]+:[ \u00a0]+)?/gm, (start) => start.replaceAll('\u00a0', ' '));
-
-/** Whether this is YAML's merge key `<<`. */
-const isMergeKey = (key: unknown): boolean => key === '<<' || typeof key === 'symbol';
+const tooDeep = `contains itself, or is nested more than ${depthMax} levels deep`;
 
 const refuse = (file: string, why: string, cause?: unknown): LimpetError =>
   new LimpetError('LIMPET_CONFIG_FILE', { file, why }, cause);

@@ -29,6 +29,9 @@ export interface FieldsResult<T> extends NestedResult {
   readonly value: T | undefined;
 }
 
+/** Further problems are not listed. Each one costs a search for its line, and for a name that may have been meant. */
+export const problemsMax = 50;
+
 /** Reads an object by its table: all problems are collected, each with the key that it is about. */
 export function readFields<Table extends FieldTable>(
   fields: Table,
@@ -39,11 +42,13 @@ export function readFields<Table extends FieldTable>(
   const names = Object.keys(fields);
   const own = nameValues(written, names);
   const problems: Problem[] = [
-    ...own.unknown.map((key) => ({
+    ...own.unknown.slice(0, problemsMax).map((key) => ({
       path: [key],
       says: ` is not a known key${didYouMean(key, names) || `: ${names.join(', ')}`}`,
     })),
-    ...own.repeated.map(({ key, first }) => ({ path: [key], says: ` is the same key as ${first}: keep one of them` })),
+    ...own.repeated
+      .slice(0, problemsMax)
+      .map(({ key, first }) => ({ path: [key], says: ` is the same key as ${first}: keep one of them` })),
   ];
   const parts: NestedValue[] = [];
   const values: Record<string, unknown> = {};
@@ -262,8 +267,9 @@ export function nameValues<T extends string>(
   const keys = new Map<T, string>();
   const unknown: string[] = [];
   const repeated: { key: string; first: string; name: T }[] = [];
+  const byFolded = new Map(names.toReversed().map((name) => [fold(name), name]));
   for (const [key, value] of Object.entries(written)) {
-    const name = nameOf(key, names);
+    const name = names.find((one) => one === key) ?? byFolded.get(fold(key));
     const first = name === undefined ? undefined : keys.get(name);
     if (name === undefined) unknown.push(key);
     else if (first !== undefined) repeated.push({ key, first, name });

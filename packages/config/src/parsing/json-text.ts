@@ -23,7 +23,7 @@ const needsValue: Problem = ['JSON needs a value', ': text in double quotes, a n
 
 /** Text copied from web pages may have no-break spaces between its tokens, which the parser does not accept. */
 const withPlainBlanks = (text: string): string =>
-  text.replace(/("(?:[^"\\\n]|\\.)*")|[^\S\n]/g, (_, quoted) => quoted ?? ' ');
+  text.replace(/("(?:[^"\\\n]|\\.)*"?)|[^\S\n]/g, (_, quoted) => quoted ?? ' ');
 
 /**
  * Reads JSON as people write it by hand: with comments, and with a comma after the last item. Throws an error with line and column for

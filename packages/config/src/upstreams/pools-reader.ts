@@ -25,6 +25,8 @@ export type PoolConfig = { readonly [K in keyof PoolSettings]: PoolSettings[K] |
 };
 
 const poolsMax = 256;
+/** Each host of a pool makes a route with each of its paths. */
+const routesMax = 100_000;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 const hostPattern = /^(?:\*\.)?[A-Za-z0-9_-]{1,63}(?:\.[A-Za-z0-9_-]{1,63}){0,30}$|^\[[0-9A-Fa-f:.]{2,45}\]$/;
 const allowed =
@@ -75,6 +77,8 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
     return refusal(` is ${show(written)}: expected ${allowed}; ${why}`);
   }
   if (!isRecord(named)) return refusal(` is ${show(written)}: expected ${allowed}`);
+  const count = Object.keys(named).length;
+  if (count > poolsMax) return refusal(` has ${count} pools: at most ${poolsMax}`);
   const pools: PoolConfig[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];
@@ -92,7 +96,12 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
     if (reading.value?.upstream.length === 0) problems.push({ path: [name, 'upstream'], says: ' has none' });
     if (reading.value !== undefined) pools.push({ ...reading.value, name });
   }
-  if (pools.length > poolsMax) problems.push({ path: [], says: ` has ${pools.length} pools: at most ${poolsMax}` });
+  const routes = pools.reduce(
+    (sum, { hosts, paths }) => sum + Math.max(1, hosts.length) * Math.max(1, paths.length),
+    0,
+  );
+  if (routes > routesMax)
+    problems.push({ path: [], says: ` has ${routes} pairs of a host and a path: at most ${routesMax}` });
   return { value: pools, problems, parts };
 }
 

@@ -6,6 +6,7 @@ import {
   nameOf,
   nameValues,
   nestedReader,
+  refusal,
   show,
   under,
 } from '../parsing/fields.ts';
@@ -24,6 +25,7 @@ function readMethods(written: unknown, folder: string): FieldsResult<readonly St
   const ways: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
   if (ways.length === 0 || (ways.length === 1 && ways[0] === 'none'))
     return { value: [], problems: [], parts: [{ path: [], text: 'none', origin: null }] };
+  if (ways.length > methodsMax) return refusal(` has ${ways.length} ways: at most ${methodsMax}`);
   const plans: Stickiness[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];
@@ -41,7 +43,6 @@ function readMethods(written: unknown, folder: string): FieldsResult<readonly St
     parts.push(...under(name, reading.parts));
     if (reading.value !== undefined) plans.push(reading.value);
   }
-  if (ways.length > methodsMax) problems.push({ path: [], says: ` has ${ways.length} ways: at most ${methodsMax}` });
   return { value: plans, problems, parts };
 }
 

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { mainVersion, type UpstreamPlan, upstreamWeightMax } from '@limpet/core';
-import { type FieldsResult, isRecord, nestedReader, shape, show, under } from '../parsing/fields.ts';
+import { type FieldsResult, isRecord, nestedReader, refusal, shape, show, under } from '../parsing/fields.ts';
 import { textOf, toggle, whole } from '../parsing/option-readers.ts';
 import type { NestedValue, OptionReader, Problem } from '../parsing/reader.ts';
 import { versionName } from './version-options.ts';
@@ -93,6 +93,7 @@ export const upstreamShape = shape({
 /** Each upstream is an object or a one-line string. */
 function readUpstreams(written: unknown, folder: string): FieldsResult<readonly UpstreamPlan[]> {
   const named = isRecord(written) ? Object.entries(written) : readLines(written);
+  if (named.length > upstreamsMax) return refusal(` has ${named.length} upstreams: at most ${upstreamsMax}`);
   const plans: UpstreamPlan[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];
@@ -111,8 +112,6 @@ function readUpstreams(written: unknown, folder: string): FieldsResult<readonly 
     parts.push(...under(name, reading.parts));
     if (reading.value !== undefined) plans.push({ name, ...reading.value });
   }
-  if (plans.length > upstreamsMax)
-    problems.push({ path: [], says: ` has ${plans.length} upstreams: at most ${upstreamsMax}` });
   return { value: plans, problems, parts };
 }
 
@@ -122,7 +121,7 @@ function readLines(written: unknown): readonly (readonly [string, unknown])[] {
   return lines
     .filter((one) => one !== '')
     .map((one) => {
-      const [, name = '', value] = typeof one === 'string' ? (/^\s*([^=]*)=(.*)$/s.exec(one) ?? []) : [];
+      const [, name = '', value] = typeof one === 'string' ? (/^([^=]*)=(.*)$/s.exec(one.trimStart()) ?? []) : [];
       return [name, value ?? one];
     });
 }

@@ -1,7 +1,7 @@
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { extname } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type ConfigLoader, decodeText, findUntrusted, loadInProcess } from '@limpet/config';
+import { type ConfigLoader, findUntrusted, loadInProcess, readText } from '@limpet/config';
 import { may } from './access.ts';
 import { statOf } from './changes.ts';
 import { type Account, accountOf, asUser, isRoot, tryProgramAs } from './machine.ts';
@@ -49,7 +49,7 @@ export function loadAsUser(account: Account | null, node: string, folder: string
       if (reader === 'this process') return await own.readText(path);
       return asUser(reader, () => {
         if (!statSync(path).isFile()) throw new Error('it is not a file');
-        return decodeText(readFileSync(path));
+        return readText(path);
       });
     },
     async importModule(path) {

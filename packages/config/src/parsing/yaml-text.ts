@@ -1,0 +1,116 @@
+import type { ErrorCode } from 'yaml';
+import { findLine, type KeyPosition, problemsMax } from './fields.ts';
+import { mib } from './quantities.ts';
+
+export interface ParsedYaml {
+  readonly values: unknown;
+  lineOf(keys: readonly string[]): number | null;
+}
+
+const remedies: { readonly [Code in ErrorCode]?: string } = {
+  BLOCK_AS_IMPLICIT_KEY:
+    ': put the value in quotes if it ends with a colon, or has one before a space; otherwise check the indentation',
+  BAD_SCALAR_START: ': put the value in quotes',
+};
+
+/** In place of the parser's words, which are about its own options and its stack. */
+const causes: { readonly [Code in ErrorCode]?: string } = {
+  NON_STRING_KEY: 'a key is no plain text',
+  RESOURCE_EXHAUSTION: 'a value is nested too deeply',
+};
+
+/** Throws an error that lists the mistakes with their lines. `lengthMax` limits the text that the aliases stand for. */
+export async function parseYaml(text: string, lengthMax: number): Promise<ParsedYaml> {
+  // The parser is loaded only when there is a YAML file.
+  const { isAlias, isCollection, isMap, isNode, isPair, isScalar, isSeq, LineCounter, parseDocument } = await import(
+    'yaml'
+  );
+  const lines = new LineCounter();
+  const document = parseDocument(withPlainBlanks(text), {
+    merge: true,
+    // Tags such as !!binary would produce values that a JSON file cannot express.
+    resolveKnownTags: false,
+    stringKeys: true,
+    // The parser would compare each key with all earlier ones.
+    uniqueKeys: false,
+    prettyErrors: false,
+    lineCounter: lines,
+  });
+  const problems: { readonly at: number; readonly why: string; readonly remedy: string }[] = [];
+  const report = (at: number | undefined, why: string, remedy = ''): void =>
+    void problems.push({ at: at ?? 0, why, remedy });
+  for (const { code, message, pos } of [...document.errors, ...document.warnings])
+    report(pos[0], causes[code] ?? message, remedies[code]);
+
+  const anchors = new Map<string, unknown>();
+  /** The length of the text in each anchored value that is complete. */
+  const lengths = new Map<unknown, number>();
+  let length = 0;
+  /** Replaces the aliases with their values, in one pass. The parser would search the whole document for each of them. */
+  const expand = (node: unknown): unknown => {
+    if (isAlias(node)) {
+      const value = anchors.get(node.source);
+      const at = node.range?.[0];
+      if (value === undefined)
+        report(at, 'an alias has no anchor before it', ': put a value that begins with * in quotes');
+      else if (!lengths.has(value)) report(at, 'a value contains an alias of itself', ': remove that alias');
+      length += lengths.get(value) ?? 0;
+      return value;
+    }
+    if (isPair(node)) return Object.assign(node, { key: expand(node.key), value: expand(node.value) });
+    if (!isNode(node)) return node;
+    const before = length;
+    if (node.anchor) anchors.set(node.anchor, node);
+    if (isMap(node)) findRepeatedKeys(node.items.map(({ key }) => key));
+    if (isCollection(node)) node.items = node.items.map(expand);
+    length += isScalar(node) ? Math.max(1, node.source?.length ?? 0) : 1;
+    if (node.anchor) lengths.set(node, length - before);
+    return node;
+  };
+  const findRepeatedKeys = (keys: readonly unknown[]): void => {
+    const seen = new Set<unknown>();
+    for (const key of keys.filter(isScalar)) {
+      if (seen.has(key.value)) report(key.range?.[0], 'Map keys must be unique', ': keep one of the two');
+      if (!isMergeKey(key.value)) seen.add(key.value);
+    }
+  };
+  expand(document.contents);
+  if (problems.length > 0) {
+    const first = problems.sort((a, b) => a.at - b.at).slice(0, problemsMax);
+    const texts = first.map(({ at, why, remedy }) => {
+      const { line, col } = lines.linePos(at);
+      return `${why} at line ${line}, column ${col}${remedy}`;
+    });
+    throw new Error(texts.join('; '));
+  }
+  if (length > lengthMax) throw new Error(`its aliases expand to more than ${lengthMax / mib} MiB`);
+
+  const places = new Map<unknown, readonly KeyPosition[]>();
+  const placesIn = (node: unknown): readonly KeyPosition[] => {
+    const found = places.get(node) ?? findPlaces(node);
+    places.set(node, found);
+    return found;
+  };
+  const findPlaces = (node: unknown): readonly KeyPosition[] => {
+    if (!isMap(node)) return [];
+    const pairs = node.items.flatMap(({ key, value }) => (isScalar(key) ? [{ key, value }] : []));
+    const merged = pairs
+      .filter(({ key }) => isMergeKey(key.value))
+      .flatMap(({ value }) => (isSeq(value) ? value.items : [value]).flatMap(placesIn));
+    const own = pairs.map(({ key, value }) => ({
+      name: String(key.value),
+      line: lines.linePos(key.range?.[0] ?? 0).line,
+      inside: placesIn(value),
+    }));
+    return [...own, ...merged];
+  };
+  // A file that is empty or has only comments sets no options.
+  return { values: document.toJS() ?? {}, lineOf: (keys) => findLine(placesIn(document.contents), keys) };
+}
+
+/** Text copied from web pages may have no-break spaces around a key, which YAML would read as part of a string. */
+const withPlainBlanks = (text: string): string =>
+  text.replace(/^[ \u00a0-]*(?:[\w.$-]+:[ \u00a0]+)?/gm, (start) => start.replaceAll('\u00a0', ' '));
+
+/** Whether this is YAML's merge key `<<`. */
+const isMergeKey = (key: unknown): boolean => key === '<<' || typeof key === 'symbol';
