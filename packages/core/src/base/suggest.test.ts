@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { didYouMean, editDistance, suggest } from './user-text.ts';
+import { didYouMean, editDistance, shellWord, suggest } from './user-text.ts';
 
 describe('a suggestion', () => {
   test('counts a swapped, a missing and a wrong letter as one edit each', () => {
@@ -19,3 +19,10 @@ describe('a suggestion', () => {
     expect(suggest('x'.repeat(100_000), ['start'])).toBe(null);
   });
 });
+
+test.each([
+  ['/srv/shop-1.2', '/srv/shop-1.2'],
+  ['', "''"],
+  ['my $shop `id`', "'my $shop `id`'"],
+  ["it's", String.raw`'it'\''s'`],
+])('the word %j is advised as %s', (word, quoted) => expect(shellWord(word)).toBe(quoted));

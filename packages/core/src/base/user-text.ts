@@ -14,6 +14,10 @@ export const printable = (text: string): string =>
     .replace(colours, '')
     .replace(controls, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
+/** One word of a command, quoted so that a shell reads it back as it is. */
+export const shellWord = (word: string): string =>
+  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+
 /** Longer words than this are not compared: the table of distances grows with the product of both lengths. */
 const comparedLengthMax = 64;
 

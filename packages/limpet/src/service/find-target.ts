@@ -9,7 +9,7 @@ import {
   refuseProblems,
   resolveOptions,
 } from '@limpet/config';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, shellWord } from '@limpet/core';
 import { foldersFrom } from '../command/app/app-file.ts';
 import { clientOptions, findRunDir, type Invocation } from '../command/line/command.ts';
 import { findServiceAt, onlyService, readServices, type Service, userOf } from './installed-services.ts';
@@ -132,7 +132,7 @@ async function searchFolders(call: Invocation, own: string): Promise<Target> {
     if (isHere || isRunning(runDir) || services.length === 0) return targetOfRunDir(call, runDir);
     break;
   }
-  const service = onlyService(services, ({ runDir }) => `--run-dir ${runDir}`);
+  const service = onlyService(services, ({ runDir }) => `--run-dir ${shellWord(runDir)}`);
   if (service !== undefined) return { kind: 'service', service };
   if (isStopped) throw noCluster(call, own);
   return targetOfRunDir(call, own);
@@ -168,7 +168,7 @@ export function findCheckTarget(call: Invocation): Target {
     if (findDistrust(runDir, true) === null && isRunning(runDir)) return undefined;
     const local = findServiceAt(services, call.folder);
     if (local !== undefined || file !== undefined || existsSync(runDir)) return local;
-    return onlyService(services, (one) => `--run-dir ${one.runDir}`);
+    return onlyService(services, (one) => `--run-dir ${shellWord(one.runDir)}`);
   };
   const service = call.words.length === 0 && !call.flags.has('--config') ? findService() : undefined;
   if (service !== undefined) return { kind: 'service', service };

@@ -1,4 +1,4 @@
-import { LimpetError, suggest } from '@limpet/core';
+import { LimpetError, shellWord, suggest } from '@limpet/core';
 import { type CookieOptions, findContradictions, prefixOf, ResponseCookie } from '../cookie/session-cookie.ts';
 import type { SchemaOptions } from '../request/hidden-attributes.ts';
 import { cookieNameDefault, type Runtime } from '../runtime/runtime.ts';
@@ -137,11 +137,11 @@ function findStrayNames({ name, header }: SessionOptions, cluster: ClusterNames)
   const problems: string[] = [];
   if (name !== undefined && name !== cluster.cookieName)
     problems.push(
-      `name: the balancers look for the cookie ${cluster.cookieName}: leave it out, or limpet start --cookie ${name}`,
+      `name: the balancers look for the cookie ${cluster.cookieName}: leave it out, or limpet start --cookie ${shellWord(String(name))}`,
     );
   if (typeof header === 'string' && header.toLowerCase() !== cluster.headerName?.toLowerCase())
     problems.push(
-      `header: the balancers look for ${cluster.headerName ?? 'no header'}: limpet start --session-header ${header}`,
+      `header: the balancers look for ${cluster.headerName ?? 'no header'}: limpet start --session-header ${shellWord(header)}`,
     );
   return problems;
 }

@@ -5,6 +5,8 @@ import { findRemedy, formatDirectStart } from './start-diagnosis.ts';
 test.each([
   [['/usr/bin/node', '/app/dist/main.js'], 'limpet start /app/dist/main.js'],
   [['node', '-r', 'dotenv/config', 'my app.js'], `limpet start "node -r dotenv/config 'my app.js'"`],
+  [['node', "it's.js"], String.raw`limpet start 'it'\''s.js'`],
+  [['node', 'a.js', '$HOME'], String.raw`limpet start 'node a.js '\''$HOME'\'''`],
   [
     ['next-server (v16)\x1b[2J'],
     `limpet start with the server's own file, which "next-server (v16)\\u001b[2J" does not show. If it is a development server, run it without Limpet, and give Limpet the built app`,

@@ -1,6 +1,6 @@
 import { createHash, hkdfSync, randomBytes } from 'node:crypto';
 import { closeSync, existsSync, fstatSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, shellWord } from '@limpet/core';
 
 const secretCharactersMin = 16;
 const secretsMax = 16;
@@ -96,7 +96,7 @@ export function readPrivately(path: string, refuse: (why: string) => LimpetError
       throw refuse(
         'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or name a place there with --run-dir or --secret-file. Elsewhere, give it the mode 600',
       );
-    if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${path}`);
+    if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${shellWord(path)}`);
     return readFileSync(fd, 'utf8');
   } finally {
     closeSync(fd);

@@ -1,13 +1,11 @@
 import fs from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
-import { printable } from '@limpet/core';
+import { printable, shellWord } from '@limpet/core';
 import { warnOnce } from '@limpet/session';
 import { onFileCall } from './file-calls.ts';
 
 /** Streams and most other functions of `node:fs` call one of these. */
 const watched = ['open', 'readFile', 'writeFile', 'appendFile', 'mkdir', 'mkdtemp', 'rename', 'copyFile', 'unlink'];
-
-const quote = (path: string): string => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
 
 function isDenied(path: string): boolean {
   try {
@@ -29,7 +27,7 @@ function report(service: string, folder: string, error: unknown): void {
     return;
   }
   const wanted = syscall === 'mkdir' || dirname(file) === '.' ? file : dirname(file);
-  const text = `the app may not write ${file}. To let it, run as root: ${install} --writable ${quote(wanted)}`;
+  const text = `the app may not write ${file}. To let it, run as root: ${install} --writable ${shellWord(wanted)}`;
   warnOnce('LIMPET_FILE_READ_ONLY', printable(text));
 }
 

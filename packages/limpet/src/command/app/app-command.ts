@@ -325,7 +325,7 @@ class CommandResolver {
     const from = this.#steps.length === 0 ? this.#written.folder : this.#folder;
     if (folder !== from) this.#steps.push(formatCommand(['cd', relative(from, folder)]));
     this.#cwd = folder;
-    if (typeof scripts[`pre${name}`] === 'string') this.#step(`npm run pre${name}`);
+    if (typeof scripts[`pre${name}`] === 'string') this.#step(formatCommand(['npm', 'run', `pre${name}`]));
     const config = Object.entries(Object(manifest.config)).map(([key, value]) => [`npm_package_config_${key}`, value]);
     const variables = {
       ...Object.fromEntries(config),
@@ -399,8 +399,10 @@ class CommandResolver {
 
   #processManager(args: Words, name: string): AppCommand {
     for (const word of args) this.#refusePm2File(resolve(this.#folder, word));
-    const file = args.find((word) => scriptEndingPattern.test(word) && !word.includes('.config.')) ?? '<file>';
-    throw this.#refuse(`${name} is ${launcher}: limpet start ${file} (docs/migration.md has the options)`);
+    const file = args.find((word) => scriptEndingPattern.test(word) && !word.includes('.config.'));
+    throw this.#refuse(
+      `${name} is ${launcher}: limpet start ${file === undefined ? '<file>' : formatCommand([file])} (docs/migration.md has the options)`,
+    );
   }
 
   /** `nest start` compiles the project, and then runs the result as its child. */

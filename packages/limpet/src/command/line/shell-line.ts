@@ -1,4 +1,5 @@
 /** The part of the shell's grammar that start scripts use: words, quotes, variables, `&&` and `;`. */
+import { shellWord } from '@limpet/core';
 
 export interface ShellCommand {
   readonly words: readonly string[];
@@ -55,5 +56,4 @@ function expand(text: string, pattern: RegExp, variables: Variables): string {
 }
 
 /** The words as a user would type them. */
-export const formatCommand = (words: readonly string[]): string =>
-  words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`)).join(' ');
+export const formatCommand = (words: readonly string[]): string => words.map(shellWord).join(' ');

@@ -1,6 +1,7 @@
 import { accessSync, constants, readlinkSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { Settings } from '@limpet/config';
+import { shellWord } from '@limpet/core';
 import { isInside } from '../app-files.ts';
 import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
 import { httpPort } from './domains.ts';
@@ -55,10 +56,10 @@ export function warnOfBlockedRenewals(
   const isBlocked = ({ webroots, preHook }: HttpRenewal): boolean =>
     webroots.length === 0 ? !stopsService.test(preHook) : webroots.some((path) => resolve(path) !== webroot);
   return renewals.filter(isBlocked).map(({ certName, webroots: [own] }) => {
-    const folder = webroot ?? own ?? '/var/www/html';
+    const folder = shellWord(webroot ?? own ?? '/var/www/html');
     const serve = `mkdir -p ${folder} && limpet service install --name ${name} --acme-webroot ${folder}`;
-    const renew = `certbot renew --cert-name ${certName} --force-renewal --webroot -w ${folder}`;
+    const renew = `certbot renew --cert-name ${shellWord(certName)} --force-renewal --webroot -w ${folder}`;
     const steps = webroot !== null ? renew : own === undefined ? `${serve} && ${renew}` : serve;
-    return `warning: the renewal of the certificate ${certName} needs port 80, which ${name} has. If nothing uses it, run certbot delete --cert-name ${certName}. Otherwise run: ${steps}`;
+    return `warning: the renewal of the certificate ${certName} needs port 80, which ${name} has. If nothing uses it, run certbot delete --cert-name ${shellWord(certName)}. Otherwise run: ${steps}`;
   });
 }
