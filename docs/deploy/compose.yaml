@@ -19,8 +19,8 @@ x-shop: &shop
     - ./secrets/session-keys:/run/secrets/session-keys:ro
   depends_on: [redis]
   restart: unless-stopped
-  # Covers LIMPET_STOP_TIMEOUT for running requests, and 5 s for the app's own shutdown.
-  stop_grace_period: 30s
+  # Covers LIMPET_STOP_TIMEOUT for running requests, and 10 s for the app's own shutdown.
+  stop_grace_period: 35s
   read_only: true
   tmpfs:
     # Without LIMPET_STORE the sessions are here: then make it a volume instead.

@@ -20,8 +20,8 @@ spec:
       enableServiceLinks: false
       # The pause container reaps what a killed node leaves behind.
       shareProcessNamespace: true
-      # Covers the 5 s of preStop, LIMPET_STOP_TIMEOUT for running requests, and 5 s for the app's own shutdown.
-      terminationGracePeriodSeconds: 45
+      # Covers the 5 s of preStop, LIMPET_STOP_TIMEOUT for running requests, and 10 s for the app's own shutdown.
+      terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

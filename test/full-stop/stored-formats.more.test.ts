@@ -196,6 +196,13 @@ describe.each([
     const record = await new Client(cluster.url).get('/admin/store/get?sid=record-507f1f77bcf86cd799439011');
     expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
   });
+
+  test('open on one node without a flag, with a warning that asks the owner to choose', async () => {
+    const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 1 });
+    for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored('saved', 'cookies.json'))))
+      expect([kind, (await clientOf(cluster, ada).get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada' }]);
+    expect(cluster.output()).toMatch(/goes on adopting.*--adopt-sessions on/);
+  });
 });
 
 describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {

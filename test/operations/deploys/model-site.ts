@@ -51,9 +51,9 @@ import {
 
 const key = sipKey(new Uint8Array(16).fill(7));
 const rank = createRank(key);
-const times = { readyTimeoutMs: 6_000, ownEndMs: 2_000, drainMs: 3_000, deadlineMs: 10_000 };
+const times = { readyTimeoutMs: 6_000, ownEndMs: 2_000, drainMs: 3_000, deadlineMs: 10_000, hasReadyTimeout: true };
 const options = { ...times, startTogether: false, watch: false, waitReady: false, readyPath: null, appPort: null };
-const settings = { options, copies: 2, keyId: 1, hasSessionLog: true, concurrentStartsMax: 1 };
+const settings = { options, copies: 2, keyId: 1, hasSessionLog: true, hasRepository: false, concurrentStartsMax: 1 };
 const nodeNames = Array.from({ length: 9 }, (_, at) => nodeIdAt(at + 1));
 const reportMs = 1_000;
 

@@ -101,7 +101,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a new supervisor kills silent members',
     rule: 'supervisor',
     file: 'packages/supervisor/dist/rules/takeover.js',
-    find: 'return !this.#isMember(left);',
+    find: 'return !hasOneWorker && !this.#isMember(left);',
     replace: 'return true;',
     why: 'They may only be busy, or be the last ones.',
   },

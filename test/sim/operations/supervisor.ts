@@ -38,7 +38,9 @@ export class OperationsSupervisor {
     disk.term += 1;
     this.process = new Process(`supervisor.${disk.term}`);
     this.thread = new Thread(this.process.name, this.process, false);
-    this.machine = new OperationMachine({ ...settings, copies: 2, keyId: 1, hasSessionLog: true }, disk.desired);
+    // With a repository, a single node may have a canary.
+    const stores = { hasSessionLog: true, hasRepository: true };
+    this.machine = new OperationMachine({ ...settings, copies: 2, keyId: 1, ...stores }, disk.desired);
     this.process.whenDead(() => {
       for (const worker of world.workers) worker.link = null;
     });

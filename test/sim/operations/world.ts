@@ -45,6 +45,7 @@ function drawSettings(rng: Rng) {
       drainMs: 3_000,
       deadlineMs: 10_000,
       startTogether: rng.chance(0.15),
+      hasReadyTimeout: true,
       watch: false,
       waitReady: false,
       readyPath: null,

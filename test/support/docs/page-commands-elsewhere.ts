@@ -2,7 +2,7 @@ const parts = 'scripts/checks/parts.ts';
 
 /** The steps of docs/production.md, docs/pushes.md and docs/upgrades.md that change a server. */
 const serverSteps = [
-  'npx limpet service install app.mjs --domain shop.example --preset production --compress',
+  'npx limpet service install app.mjs --nodes 4 --domain shop.example --preset production --compress',
   'limpet service install --writable uploads --writable shop.db',
   'limpet service install --admin-port 9190 --health-path /healthz',
   'apt-get update && apt-get install -y certbot',
@@ -76,7 +76,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm run test:all -- backends': '.ci/run',
   ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.more.test.ts'])),
   'npm install ./limpet-1.0.0.tgz express express-session': 'test/package/package.long.test.ts',
-  'npx limpet start app.mjs': 'test/package/package.long.test.ts',
+  'npx limpet start app.mjs --nodes 4': 'test/package/package.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': 'test/tools/drill.long.test.ts',
   'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.long.test.ts':
     'test/http/parsing/fuzz.long.test.ts',
@@ -85,7 +85,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'limpet canary link --to home': 'test/upstreams/pool-versions.long.test.ts',
   'limpet drain n1 --within 2h': 'test/upstreams/upstream-health.long.test.ts',
   'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/stores/redis.more.test.ts',
-  'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.1.0/24 --all-machines':
+  'npx limpet start app.mjs --nodes 4 --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.1.0/24 --all-machines':
     'test/stores/two-clusters.long.test.ts',
 };
 

@@ -24,7 +24,8 @@ export class RequestHold {
   pass: GatePass | null = null;
   readonly #cluster: ClusterState;
   readonly #request: ProxyRequest;
-  #hasAwaitedStart = false;
+  /** The number of attempts that had run when the request last waited for a start. */
+  #runsAtWait: number | null = null;
 
   constructor(cluster: ClusterState, request: ProxyRequest) {
     this.#cluster = cluster;
@@ -56,19 +57,20 @@ export class RequestHold {
 
   /**
    * While no node is ready, or when the only one has not taken the request because it restarts, waits as long as the app needs to start.
-   * That is not charged to the deadline, and is granted once.
+   * That is not charged to the deadline. It is granted once, and to an idempotent request again after each attempt that may have run.
    */
   async untilStarted(): Promise<void> {
     const cluster = this.#cluster;
     const isServing = (): boolean => cluster.hasReadyNodes && !cluster.isRestarting;
-    if (isServing() || this.#hasAwaitedStart) return;
-    this.#hasAwaitedStart = true;
     const { settings, attempts, head } = this.#request;
+    const runs = isIdempotent(head.method) ? attempts.runs : 0;
+    if (isServing() || this.#runsAtWait === runs) return;
+    this.#runsAtWait = runs;
     // A write that may have run has to come back while the session log remembers its id.
     const maxMs = attempts.prior === null || isIdempotent(head.method) ? Infinity : logKeptMs(settings) / 2;
-    // The request may have come before the deploy began, whose start has more time.
-    const { startWaitMs = 0 } = cluster.settings ?? settings;
-    await this.#untilWorker(isServing, Math.min(startWaitMs, maxMs));
+    // The time changes when a deploy begins, and is 0 once the app has shown that it does not start.
+    const startWaitMs = (): number => (cluster.settings ?? settings).startWaitMs ?? 0;
+    await this.#untilWorker(() => isServing() || startWaitMs() === 0, Math.min(startWaitMs(), maxMs));
   }
 
   async #untilNodes(): Promise<boolean> {

@@ -24,7 +24,7 @@ test('sets only known options and valid values in every preset', () => {
 
 test('applies presets after explicit values and before defaults, and lets the last one win', () => {
   const { settings, origins } = resolve({ '--preset': ['production', 'php'] }, { balancers: 3, preset: 'tomcat' });
-  expect([settings.balancers, settings.log, settings.nodes]).toEqual([3, 'json', 4]);
+  expect([settings.balancers, settings.log, settings.nodes]).toEqual([3, 'json', 1]);
   expect([origins.balancers, origins.log, origins.nodes]).toEqual(['file', 'preset production', 'default']);
   expect(settings.stickiness).toMatchObject([{ kind: 'learn', cookie: 'PHPSESSID' }, { kind: 'insert' }]);
   expect(resolve({ '--preset': ['php', 'express'] }).origins.stickiness).toBe('preset express');

@@ -15,8 +15,8 @@ export interface SessionLimits {
 export const sessionLimitsDefault: SessionLimits = {
   warnBytes: 64 * 1024,
   bytesMax: 1024 ** 2,
-  nodeSessions: 1_000_000,
-  nodeBytes: 1024 ** 3,
+  nodeSessions: 4_000_000,
+  nodeBytes: 4 * 1024 ** 3,
 };
 
 /** Whether a node may create another session of this size. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text as readAll } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { attempt, type CodeChanges, type NodeId, type TrialSettings } from '@limpet/core';
+import { attempt, type CodeChanges, failureTime, type NodeId, type TrialSettings } from '@limpet/core';
 import type { AppVersion } from '../base/desired-state.ts';
 import { kindOfError, ownReason, type Reason } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -19,6 +19,8 @@ import { StartOutput } from './start-output.ts';
 const attemptsMax = 3;
 /** The end of a trial's output that is kept. */
 const outputCharactersMax = 64 * 1024;
+/** A start that has not failed within this time counts as passed. */
+const verdictMs = failureTime(5_000);
 /** How long the worker that serves may take to name the files that have changed. */
 const changesMs = 10_000;
 /** On these descriptors a trial says how far it has come, and how many files it has compiled. */
@@ -74,10 +76,11 @@ export async function runTrial(
     if (compiled.reached !== '' && compiled.fileCount === null) compiled = await runStep('compile-alone');
     if (compiled.reached === '' && !compiled.isOverdue) return { failure: explain(environment, subject, compiled) };
     const started = await runStep('start');
-    if (started.reached === '') return { failure: explain(environment, subject, started) };
+    if (started.reached === '' && !started.isOverdue) return { failure: explain(environment, subject, started) };
+    const reached = started.reached || `had used up its ${verdictMs / 1_000} s`;
     const count = compiled.fileCount ?? 0;
     return {
-      reached: `${started.reached}, after Limpet had compiled ${count === 1 ? '1 file' : `${count} files`} of it`,
+      reached: `${reached}, after Limpet had compiled ${count === 1 ? '1 file' : `${count} files`} of it`,
     };
   } catch (error) {
     return { failure: ownReason(`it could not be started: ${reasonOf(error)}`) };
@@ -111,8 +114,8 @@ async function runAttempt(
     if (!existsSync(path)) throw new Error(`Limpet's file ${path} is missing: restart the cluster`);
     return path;
   };
-  // It competes with the process that serves, and has no compile cache.
-  const timeoutMs = 2 * readyTimeoutMs;
+  // The compiler runs none of the app, so it reaches a verdict. It competes with the process that serves, and has no compile cache.
+  const timeoutMs = step === 'start' ? verdictMs : 2 * readyTimeoutMs;
   const variables = appVariables(env, { ...version, nodes: [node] }, node, publicPort);
   const given = { options: variables.NODE_OPTIONS, args: nodeArgs };
   const flags = step === 'compile-alone' ? withLoadersOnly(given.options, given.args) : given;
@@ -156,14 +159,10 @@ async function runAttempt(
   };
 }
 
-function explain({ emit, options }: ProcessEnvironment, { node }: TrialSubject, ended: TrialAttempt): Reason {
+function explain({ emit }: ProcessEnvironment, { node }: TrialSubject, ended: TrialAttempt): Reason {
   const output = new StartOutput((name, line) => emit({ kind: 'output', node: name, line })).begin(node);
   for (const line of ended.output.split('\n')) if (line !== '') output.line(line);
   output.release();
-  if (ended.isOverdue)
-    return ownReason(
-      `it did not listen on a port within ${(2 * options.readyTimeoutMs) / 1_000} s (twice --ready-timeout)`,
-    );
   const error = output.reason();
   if (error === null) return ownReason(`it ended (${ended.how}) before it listened on a port`);
   return { text: error, open: kindOfError(error) };

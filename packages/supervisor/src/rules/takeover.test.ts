@@ -118,3 +118,9 @@ describe('a takeover', () => {
     expect(said(takeover.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
   });
 });
+
+test('spares the only worker, which may be silent because it migrates data', () => {
+  const takeover = begin([worker(1, 2), balancer(1)]);
+  takeover.step(greet(balancer(1)), 0);
+  expect(said(takeover.step({ kind: 'tick' }, greetMs))).toEqual(['begin 4 after 3.5 without n1,n2,n3']);
+});

@@ -17,7 +17,7 @@ import {
 } from './log-folder.ts';
 import { defaultLogBytes, memoryBehind, sharedMemory } from './log-location.ts';
 import { isSaved } from './orphaned-log.ts';
-import { saveLog } from './save.ts';
+import { saveLog, saveLogEarly } from './save.ts';
 import { removeSavedFiles } from './saved-files.ts';
 
 export interface CurrentLogParts extends Pick<LogFolderSettings, 'clockZeroMs' | 'loaded' | 'loadedBytes'> {
@@ -134,6 +134,13 @@ export class CurrentLog {
 
   #isSaved(): boolean {
     return isSaved({ path: this.path, loaded: this.#loaded }, this.#run, new ViewHistory(this.#run.views).newest);
+  }
+
+  /** For a stop that has to wait for the app. Who kills the cluster meanwhile, as Docker does after 10 s, may take its shared memory too. */
+  async saveEarly(signal: AbortSignal): Promise<void> {
+    const { path } = this;
+    if (!this.#options.keepSessions || dirname(path) === this.#run.saved) return;
+    await saveLogEarly({ ...this.#settings, path, aheadMs: this.#aheadMs }, this.#run, signal);
   }
 
   /** After the workers have ended. `expected`: the sessions that they last reported. Null: there was nothing to save. */

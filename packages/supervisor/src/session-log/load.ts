@@ -33,7 +33,14 @@ import {
 import { decideLogLocation, freeSharedMemory, sharedMemory } from './log-location.ts';
 import { recoverOrphanedLog } from './orphaned-log.ts';
 import { saveLog } from './save.ts';
-import { findSavedFiles, inspectSaved, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
+import {
+  earlyNameOf,
+  findSavedFiles,
+  inspectSaved,
+  removeSavedFiles,
+  type SavedFile,
+  setAside,
+} from './saved-files.ts';
 
 export interface LoadParts {
   readonly options: Config;
@@ -176,7 +183,7 @@ async function findSource({ options, run, keys, newest, emit }: LoadParts): Prom
   );
   const left = recoverOrphanedLog(current, run, newest, emit);
   if (left !== null) {
-    removeSavedFiles(run.saved, left.loaded);
+    removeSavedFiles(run.saved, [...left.loaded, earlyNameOf(left.path)]);
     if (options.keepSessions && hasSessionLog(options)) return { left, files: [] };
     // As a saved log they can be carried over, and become outdated with this run's first view.
     const { keptIn, why } = await saveLog(left, run, 0);

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { closeSync, existsSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { compareViews, type ViewNumber } from '@limpet/core';
@@ -41,6 +42,8 @@ const savedLogPattern = /^saved-[0-9a-f]{16}$/;
 
 /** The name under which the log folder at `path` is saved. */
 export const savedNameOf = (path: string): string => basename(path).replace('limpet-log', 'saved');
+/** The name of the copy that a stop saves while it waits for the app. The log folder is newer, and so takes precedence while it exists. */
+export const earlyNameOf = (path: string): string => `saved-${hash('sha256', basename(path)).slice(0, 16)}`;
 export const manifestIn = (path: string): string => join(path, 'manifest.json');
 /** No session can be loaded without the manifest, so it is written twice. */
 export const spareManifestIn = (path: string): string => `${manifestIn(path)}.copy`;

@@ -32,7 +32,7 @@ type OwnStoreCheck = (store: object, found: (isCertain: boolean) => void) => voi
 
 const shown = (name: string): string => printable(String(name).slice(0, nameCharactersMax));
 const ending = (name: string): string =>
-  `the app has sessions of its own (${shown(name)}) in the memory of each worker, and a kill, restart or deploy signs its users out`;
+  `the app has sessions of its own (${shown(name)}) in its memory, and a kill, restart or deploy signs its users out`;
 
 /** Collects where this worker's app keeps its sessions, so that the output promises no more than is true. */
 export class SessionFindings {
@@ -119,6 +119,14 @@ export class SessionFindings {
     const remedy = `These lines keep them, without another store or genid: ${linesFor[from]}`;
     const warning = `${isCertain ? ending(name) : unsure(name)}: ${why}. ${remedy}`;
     this.#add(name, { keptIn: isCertain ? 'memory' : 'unknown', warning });
+  }
+
+  /** `hasTimeouts`: the owner has set `--idle` or `--absolute`. */
+  unadopted(name: string, hasTimeouts: boolean): void {
+    const ignored = hasTimeouts ? ' --idle and --absolute do not apply to them.' : '';
+    const remedy =
+      "If the app's accounts are in a database, start Limpet with --adopt-sessions on to keep them. A reload or limpet scale does not change this";
+    this.#add(name, { keptIn: 'memory', warning: `${ending(name)}, as under node.${ignored} ${remedy}` });
   }
 
   sealed(name: string): void {

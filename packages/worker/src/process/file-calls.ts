@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 // The one hook into the functions of `node:fs` that take a path. Each is wrapped once, however many listeners it has.
@@ -11,7 +12,10 @@ type Callable = (...args: unknown[]) => unknown;
 export interface FileCall {
   /** A listener may replace them. */
   args: unknown[];
-  /** If a listener sets this, the function is not called, and the caller is told that it has succeeded. */
+  /**
+   * If a listener sets this, the function is not called, and the caller is told that it has succeeded. An asynchronous call still takes a turn
+   * of the event loop, which a loop of such calls would otherwise block.
+   */
   isSkipped: boolean;
 }
 
@@ -69,13 +73,13 @@ function callWithCallback(native: NativeCall, { args, isSkipped }: FileCall, aft
     after(results[0] ?? null);
     return Reflect.apply(callback, this, results);
   };
-  return isSkipped ? process.nextTick(reported, null) : native([...args.slice(0, -1), reported]);
+  return isSkipped ? void setImmediate(reported, null) : native([...args.slice(0, -1), reported]);
 }
 
 async function callWithPromise(native: NativeCall, call: FileCall, after: AfterFileCall): Promise<unknown> {
   let result: unknown;
   try {
-    result = call.isSkipped ? undefined : await native(call.args);
+    result = await (call.isSkipped ? nextTurn() : native(call.args));
   } catch (error) {
     after(error);
     throw error;
@@ -92,6 +96,16 @@ export function wrap(module: object, name: string, through: (call: NativeCall, a
   };
   Object.defineProperties(wrapped, Object.getOwnPropertyDescriptors(native));
   Reflect.set(module, name, wrapped);
+}
+
+const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
+
+/** What the flags of `open` allow. */
+export function modeOf(flags: unknown): 'read' | 'write' | 'both' {
+  if (typeof flags === 'string' && flags.includes('+')) return 'both';
+  if (typeof flags === 'string') return flags.includes('r') ? 'read' : 'write';
+  if (typeof flags !== 'number' || (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) === 0) return 'read';
+  return (flags & O_WRONLY) === 0 ? 'both' : 'write';
 }
 
 /** The absolute path that an argument names. Null for a descriptor, and for what Node is going to refuse. */

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { onFileCall, toPath } from '../process/file-calls.ts';
+import { modeOf, onFileCall, toPath } from '../process/file-calls.ts';
 import { endTrial } from './end-trial.ts';
 import { isLoaderCache } from './loaders.ts';
 
@@ -34,13 +34,6 @@ const lockPattern = /(?:^|[^a-z])(?:lock(?:file|ed)?|pid(?:file)?)(?:[^a-z]|$)/i
 const codePattern = /\/node_modules\/|\.[cm]?[jt]s$|\/(?:(?:package|pnpm)-lock\.\w+|(?:yarn|bun)\.lock)$/;
 
 const { existsSync } = fs;
-const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
-
-function modeOf(flags: unknown): 'read' | 'write' | 'both' {
-  if (typeof flags === 'string') return flags.includes('+') ? 'both' : flags.includes('r') ? 'read' : 'write';
-  if (typeof flags !== 'number' || (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) === 0) return 'read';
-  return (flags & O_WRONLY) === 0 ? 'both' : 'write';
-}
 
 /**
  * Leaves out every change of a file, and reports success. The trial ends when the app would notice that, or would see the lock of the

@@ -135,7 +135,7 @@ class Top {
     const held = count(sessions.primary, 'session');
     switch (key) {
       case 'k':
-        return { question: 'kill', words: `kill -9 ${id}? The buddies take over its ${held}.` };
+        return { question: 'kill', words: `kill -9 ${id}? It has ${held}.` };
       case 'p':
         return paused
           ? { question: 'resume', words: `resume ${id}?` }

@@ -70,7 +70,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFact
         const [head] = readyLines(facts, event);
         const unserved = explainUnservedPort({ ...facts, ...event });
         if (unserved !== null) log.info(unserved);
-        for (const note of explainNodes({ ...facts, nodes: event.wanted })) log.info(note);
+        for (const note of explainNodes({ ...facts, ...event, nodes: event.wanted })) log.info(note);
         return log.info({ event: kind, ...known, ...fields }, `${head} · ready`);
       }
       const text = 'message' in event ? event.message : (formatPersistence(event) ?? kind);

@@ -14,9 +14,13 @@ const backgroundHint =
   "a program that never listens, such as a queue's worker, cannot be a node. To run it beside the site, see docs/running.md#a-background-worker";
 const backgroundNames = /worker|queue|job|cron|consumer|scheduler|bot\b/i;
 
-/** Returns a listener for events, which says what Limpet waits for if no worker is ready after a few seconds, and then how long is left. */
+/**
+ * Returns a listener for events, which says what Limpet waits for if no worker is ready after a few seconds. `hasLimit`: the owner has set
+ * `--ready-timeout`, so it also counts that down.
+ */
 export function hintWhenNotReady(
   { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
+  hasLimit: boolean,
   appFile: string,
   print: (line: string) => void,
 ): (event: ClusterEvent) => void {
@@ -25,7 +29,10 @@ export function hintWhenNotReady(
     ...(waitReady ? ["calls process.send('ready')"] : []),
     ...(readyPath === null ? [] : [`responds to ${readyPath} without an error`]),
   ].join(' and ');
-  const hint = `the app is not ready yet: Limpet waits until it ${what}, for ${formatAge(readyTimeout)} at most (--ready-timeout)`;
+  const limit = hasLimit
+    ? `, for ${formatAge(readyTimeout)} at most (--ready-timeout)`
+    : '. It may be migrating a database, so only Ctrl-C or --ready-timeout ends this wait';
+  const hint = `the app is not ready yet: Limpet waits until it ${what}${limit}`;
   let timer: NodeJS.Timeout | undefined;
   let needsHint = true;
   const hintAtBackground = (): void => {
@@ -38,7 +45,7 @@ export function hintWhenNotReady(
       const left = formatTimeLeft(readyTimeout - atMs);
       print(nowMs === 0 ? hint : `the app is not ready yet, and has ${left} left (--ready-timeout)`);
       if (backgroundNames.test(basename(appFile))) hintAtBackground();
-      remindAt(atMs + reminderMs - (atMs % reminderMs), atMs);
+      if (hasLimit) remindAt(atMs + reminderMs - (atMs % reminderMs), atMs);
     }, atMs - nowMs).unref();
   };
   return (event) => {

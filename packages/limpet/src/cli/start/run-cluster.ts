@@ -97,6 +97,7 @@ export async function runCluster(
 ): Promise<ExitCode | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
   const stopping = new AbortController();
+  const forced = new AbortController();
   let wanted = first;
   let cluster: Cluster | undefined;
   let autoRestart: AutoRestart | undefined;
@@ -124,11 +125,17 @@ export async function runCluster(
       if (action.kind === 'end') code = 130;
       else if (rareSignals.includes(action.signal)) warn(`the supervisor got ${action.signal}, so the cluster stops`);
       stopping.abort();
+      if (action.kind === 'end') forced.abort();
       void (action.kind === 'end' ? cluster?.abort() : cluster?.stop());
     }
   });
 
-  const hintAtListen = hintWhenNotReady(first.settings, first.app?.file ?? '', log.info);
+  const hintAtListen = hintWhenNotReady(
+    first.settings,
+    first.origins.readyTimeout !== 'default',
+    first.app?.file ?? '',
+    log.info,
+  );
   const onEvent = (event: ClusterEvent): void => {
     // From its first event on, the log owns the terminal.
     screen.progress(null);
@@ -154,7 +161,7 @@ export async function runCluster(
   /** Resolves with undefined if `signal` has ended the start. */
   const start = async (signal = stopping.signal): Promise<Cluster | undefined> => {
     failure = undefined;
-    return await startCluster(planner.plan(wanted), onEvent, signal, planAgain)
+    return await startCluster(planner.plan(wanted), onEvent, signal, planAgain, forced.signal)
       .catch((error: unknown) => (signal.aborted ? undefined : Promise.reject(failure ?? error)))
       .finally(() => screen.progress(null));
   };

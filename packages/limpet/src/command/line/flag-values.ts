@@ -122,3 +122,5 @@ export function readNode(call: Invocation, advice = ''): string {
     throw usageError(`"${word}" is not a node: nodes are called n1, n2, …${advice}`);
   return node ?? '';
 }
+
+export const noTrialFlag = flag('--no-trial', 'With one node: ends the old process without trying the new code first.');

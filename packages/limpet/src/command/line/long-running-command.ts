@@ -17,7 +17,7 @@ export interface LongRunningCommand<Q extends Query> {
   /** Absent if the caller has already sent the request. */
   readonly question?: Q;
   readonly body?: QueryBody<Q>;
-  /** It ends workers, and so the sessions that the app keeps in them. */
+  /** It ends workers or moves their users, and so ends the sessions that the app keeps in its memory. */
   readonly endsWorkers?: boolean;
   /** Printed before the progress. */
   readonly warning?: string | undefined;
@@ -49,6 +49,7 @@ export async function runToCompletion<Q extends Query>(
   let isWarned = asJson || operation.endsWorkers !== true;
   let hasNamedFailing = asJson || operation.endsWorkers !== true;
   const overdue = new Set<string>();
+  const notices = new Set<string>();
   const readyPathStatuses = new Set<number>();
   let printed = '';
   let printedAt = Number.NEGATIVE_INFINITY;
@@ -69,6 +70,10 @@ export async function runToCompletion<Q extends Query>(
       if (start?.readyPathStatus !== undefined && !readyPathStatuses.has(start.readyPathStatus)) {
         readyPathStatuses.add(start.readyPathStatus);
         call.screen.out(`${id} is not ready yet: --ready-path gets status ${start.readyPathStatus}`);
+      }
+      if (start?.notice !== undefined && !notices.has(start.notice)) {
+        notices.add(start.notice);
+        call.screen.out(`warning: ${start.notice}`);
       }
       if (!start?.isOverdue || overdue.has(id)) continue;
       overdue.add(id);
@@ -110,6 +115,7 @@ function describeStart({ nodes }: Status): string {
   );
   const [first] = starts.sort((a, b) => a.leftMs - b.leftMs);
   if (first === undefined) return '';
+  if (first.hasNoLimit) return ` · waiting until the app is ready on ${first.id}`;
   const left = formatTimeLeft(first.leftMs);
   return ` · ${first.id} has ${left} left ${first.isOverdue ? 'until it is killed' : 'to get ready (--ready-timeout)'}`;
 }

@@ -111,14 +111,14 @@ async function tryApp(
   trial.abort();
   if (!('failure' in result)) return null;
   const { text, open } = because('the app does not start in a trial', result.failure);
-  const remedy = `. ${node} was not stopped. If the fault is only in the trial, finish with limpet restart`;
+  const remedy = `. ${node} was not stopped. If the fault is only in the trial, finish with limpet restart --no-trial`;
   return { text: text + remedy, open: open + remedy };
 }
 
 async function replaceWorkers(cluster: ClusterContext): Promise<Reason | null> {
   const old = cluster.workers.processes;
   // The link may point to a release that a rollback has withdrawn.
-  await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, null));
+  await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, {}));
   const verdict = verdicts.restart(null);
   const findFailure = (audience: Audience): string | null => verdict.failure(describeCluster(cluster, audience));
   const isDone = (): boolean => old.every(({ dead }) => dead) && verdict.isDone(describeCluster(cluster, 'text'));

@@ -45,6 +45,9 @@ export interface OverdueStart {
 
 export type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'>;
 
+/** The app does not listen yet, or says with 503 that it is still starting. */
+export const saysStarting = (readyPathStatus: number | null): boolean => (readyPathStatus ?? 503) === 503;
+
 /** The time for a worker that has never served to remove its locks, while all visitors wait. */
 const awaitedEndMs = 1_000;
 
@@ -66,8 +69,7 @@ export function planOverdueStart(
   ];
   const got = readyPathStatus === null ? '' : `${readyPath} got status ${readyPathStatus}, so `;
   const why = `${got}it did not ${steps.join(' and ')} within ${readyTimeoutMs / 1_000} s (--ready-timeout)`;
-  // With 503, an app says that it is still starting.
-  const suggestsMigration = isFirst && (readyPathStatus ?? 503) === 503;
+  const suggestsMigration = isFirst && saysStarting(readyPathStatus);
   const usualMs = isFirst ? Math.max(readyTimeoutMs, ownEndMs) : ownEndMs;
   return { why, isFirst, suggestsMigration, isAwaited, graceMs: isAwaited ? awaitedEndMs : usualMs, outcome: null };
 }

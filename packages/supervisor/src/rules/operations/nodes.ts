@@ -49,6 +49,8 @@ export class WorkerState {
   /** When its ready timeout or, once that is over, its grace ends. */
   dueAt = 0;
   overdue: OverdueStart | null = null;
+  /** Set once its ready timeout has passed, and Limpet goes on waiting: why, and how to end that. */
+  waitNotice: string | null = null;
   /** The last error status with which its app has responded to `--ready-path`. */
   readyPathStatus: number | null = null;
   isConnected = false;
@@ -69,6 +71,10 @@ export class WorkerState {
   leaving = false;
   /** Replaces `--drain-time` for the restart that it waits for. */
   drainMs: number | null = null;
+  /** If it is the only one, the restart that it waits for begins with a trial. */
+  needsTrial = false;
+  /** Since when that restart waits, because no node responds. */
+  blockedSinceMs: number | null = null;
 
   constructor(slot: NodeSlot, nowMs: number) {
     this.slot = slot;

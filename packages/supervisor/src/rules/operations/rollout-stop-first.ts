@@ -7,6 +7,7 @@ import type { TrialResult } from './events.ts';
 import { settlePins } from './kept-versions.ts';
 import { dismissWorker, publishPlacement, stopOnlyNode } from './members.ts';
 import { failsToStart, type NodeSlot } from './nodes.ts';
+import { endRestartTrial } from './restarts.ts';
 import {
   askJudge,
   beginRollout,
@@ -69,6 +70,7 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
   switch (effect.kind) {
     case 'try': {
       const [node = nodeIdAt(1)] = nextNodes(step, 1);
+      endRestartTrial(step);
       if (!state.isTrying) step.effects.push({ kind: 'try', version: to, node });
       state.isTrying = true;
       return;

@@ -85,7 +85,7 @@ export function scaleNodes(step: OperationStep, count: number): void {
   const ending = step.state.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
   const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
   setNodes(step, { versions: [{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others] });
-  report(step, null, 'scale', `scaling from ${main.nodes.length} to ${count} nodes`);
+  report(step, null, 'scale', `scaling from ${main.nodes.length} to ${count} ${count === 1 ? 'node' : 'nodes'}`);
 }
 
 /**
