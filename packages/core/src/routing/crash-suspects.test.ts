@@ -242,3 +242,29 @@ describe.each<[string, (at: number) => string, SessionId | null]>([
     expect([waitMs(suspects, 1), suspects.isEmpty]).toEqual(['free', true]);
   });
 });
+
+describe('a request whose code has thrown, on a route that is answered', () => {
+  const kindOf = (suspects: CrashSuspects, print: string, nowMs = 0) => suspects.standing(bug, null, nowMs, print).kind;
+
+  test('is refused after two crashes, while the other requests of its route are free', () => {
+    const suspects = new CrashSuspects();
+    suspects.served(bug, null);
+    suspects.recordThrow('ann /bug', ['n1.1'], 0);
+    expect(kindOf(suspects, 'ann /bug')).toBe('free');
+    suspects.recordThrow('ann /bug', ['n1.2'], 0);
+    for (let served = 0; served < 2 * servedMin; served += 1) suspects.served(bug, null);
+    expect(['ann /bug', 'ann /bug?q=a', 'bob /bug'].map((print) => kindOf(suspects, print))).toEqual([
+      'refused',
+      'free',
+      'free',
+    ]);
+  });
+
+  test('is served again after a probe that succeeds, and is forgotten in time', () => {
+    const suspects = new CrashSuspects();
+    suspects.recordThrow('ann /bug', ['n1.1', 'n1.2'], 0);
+    suspects.beginProbe(bug, null, first, 'ann /bug').succeed();
+    expect(kindOf(suspects, 'ann /bug', first)).toBe('free');
+    expect([suspects.hasRepeats(suspicionMs), suspects.isEmpty]).toEqual([false, true]);
+  });
+});
