@@ -8,7 +8,7 @@ export function appAt(host: TestHost, folder: string, port: number) {
   const curl = (path: string, flags = ''): Promise<string> =>
     host.run(`curl -sS -m 60 -b ~/${name}.jar -c ~/${name}.jar ${flags} http://127.0.0.1:${port}${path}`);
   return {
-    install: `npx limpet service install app.mjs --nodes 1 --port ${port} --admin-port ${port + 1}`,
+    install: `npx limpet service install app.mjs --nodes 1 --port ${port} --admin-port ${port + 1} --adopt-sessions on`,
     create(tarball = `/srv/shop/${tarballName}`): Promise<string> {
       host.writeShop(folder);
       return host.run(inFolder(`cp ${tarball} limpet.tgz\nnpm install ./limpet.tgz express express-session`));

@@ -106,6 +106,39 @@ describe('a site with --domain', () => {
   });
 });
 
+describe('a service of 1.0.0 with --domain and pushes, and without --nodes', () => {
+  const wiki = appAt(host, '/srv/wiki', 443);
+  const visit = (): Promise<string> => host.run('curl -fsS -b ~/wiki.jar -c ~/wiki.jar https://wiki.test/');
+  const status = async () => JSON.parse(await wiki.run('limpet status --json'));
+  const countNodes = async (): Promise<number> => (await status()).versions[0].nodes.length;
+
+  test('keeps its four nodes through an upgrade, which says that the next start has one', async () => {
+    await host.run(`echo ${outside} wiki.test >>/etc/hosts`);
+    await wiki.create('/srv/1.0.0.tgz');
+    await wiki.run('npx limpet service install app.mjs --domain wiki.test --admin-port 8141 --git');
+    expect(await visit()).toBe('visit 1');
+    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
+    expect(await wiki.push(newLimpet)).toContain('serves all users');
+    const output = (await upgrade('wiki')).replace(/\s+/g, ' ');
+    expect(output).toMatch(/next start or reload changes --nodes from 4 to 1.*limpet service install --nodes 4/);
+    expect([await countNodes(), await visit()]).toEqual([4, 'visit 2']);
+  });
+
+  test('then goes on adopting on one node, and says so, through a restart, a push, a kill and an upgrade', async () => {
+    await wiki.run(`${installNew}\nnpx limpet service install\nsystemctl restart wiki`);
+    expect([await countNodes(), await visit()]).toEqual([1, 'visit 3']);
+    await host.until('journalctl -u wiki -p warning | grep "goes on adopting"');
+    expect(await host.run('systemctl cat wiki')).not.toContain('LIMPET_HANG');
+    const pushed = await wiki.push("sed -i 's/send(`visit /send(`second /' app.mjs", 'main', '', '');
+    expect([pushed, await visit()]).toEqual([expect.stringContaining('requests have waited'), 'second 4']);
+    await wiki.run(`limpet kill ${(await status()).versions[0].nodes[0]}`);
+    expect(await visit()).toBe('second 5');
+    await upgrade('wiki');
+    expect([await countNodes(), await visit()]).toEqual([1, 'second 6']);
+    await wiki.run('limpet service uninstall');
+  });
+});
+
 describe('a service with pushes and one balancer', () => {
   const orders = appAt(host, '/srv/orders', 8100);
   const underLoad = (act: () => Promise<unknown>): Promise<void> => host.underLoad('http://127.0.0.1:8100/', act);

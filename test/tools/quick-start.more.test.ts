@@ -89,7 +89,7 @@ test("the README's quick start shows a buddy that serves, and a load that loses 
 
 test('the tutorial keeps one session through a kill, a change of the code and a load', async () => {
   const [, start, ...commands] = commandsOf('docs/getting-started.md');
-  expect([start, commands.at(-1)]).toEqual(['npx limpet start app.mjs', 'npx limpet stop']);
+  expect([start, commands.at(-1)]).toEqual(['npx limpet start app.mjs --nodes 4', 'npx limpet stop']);
   const { folder, path } = readersFolder();
   const save = (text: string): void =>
     writeFileSync(
