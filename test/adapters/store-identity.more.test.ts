@@ -113,7 +113,7 @@ describe('stores that the app makes at its start', () => {
 });
 
 describe('an app that reaches past the methods of its store', () => {
-  test('is warned at the first access, and not by the timer of memorystore', async () => {
+  test('gets an error that names the methods, and the timer of memorystore does not', async () => {
     const cluster = await startApps({
       'app.cjs': `app.use(make({ store: new (require('memorystore')(session))({ checkPeriod: 1, ttl: 500 }) }));
         app.get('/size', (req, res) => res.json(req.sessionStore.store.itemCount));
@@ -126,8 +126,29 @@ describe('an app that reaches past the methods of its store', () => {
     await waitUntil(async () => (await new Client(cluster.url).get('/all')).body === '');
     expect((await user.get('/me')).body).toBe('nobody');
     expect(cluster.output()).not.toContain('LIMPET_STORE_FIELD');
-    await user.get('/size');
+    expect((await user.get('/size')).status).toBe(500);
     await waitUntil(() => /uses store\.store .* Use store\.all/.test(cluster.output()));
+  });
+
+  test('cannot ban a user in silence, keeps its worker, and may log its requests', async () => {
+    const cluster = await startApps({
+      'app.cjs': `app.use(make());
+        const ban = (req, res) => { delete req.sessionStore.sessions[req.sessionID]; res.end(); };
+        app.get('/ban', ban);
+        app.get('/ban-later', (req, res) => setTimeout(ban, 0, req, res));
+        app.get('/log', ({ sessionStore: store }, res) => {
+          for (const name in store) store[name];
+          for (const name of Reflect.ownKeys(store)) store[name];
+          res.send(JSON.stringify(store) + require('node:util').inspect(store, { showHidden: true, getters: true }));
+        })`,
+    });
+    const user = new Client(cluster.url);
+    await user.get('/in');
+    expect((await user.get('/log')).status).toBe(200);
+    expect((await user.get('/ban')).status).toBe(500);
+    await waitUntil(() => /uses store\.sessions .* store\.destroy/.test(cluster.output()));
+    expect((await user.get('/ban-later')).status).toBe(500);
+    expect((await cluster.status()).nodes.map(({ incarnation }) => incarnation)).toEqual([1]);
   });
 });
 

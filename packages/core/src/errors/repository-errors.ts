@@ -50,6 +50,12 @@ export const repositoryTable = {
     status: 500,
     text: 'the sealed session would take {characters} characters of a cookie and may take {max}: nothing of the change is saved; keep such data elsewhere and its key in the session, or choose another --store',
   },
+  LIMPET_STORE_FIELD: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'the app uses {what}, which lacks the sessions that Limpet keeps. Use {methods}, or start with --adopt-sessions off --nodes 1',
+  },
   LIMPET_STORE_CANNOT: {
     fault: 'app',
     retryable: false,

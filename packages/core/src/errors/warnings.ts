@@ -6,8 +6,6 @@ export const warningTable = {
   LIMPET_LATE_CHANGE: 'the app changed a session after its response had ended, and the change is lost',
   LIMPET_SESSION_CUT: "a cookie's `maxAge` is longer than `--absolute`, so its session ends earlier",
   LIMPET_SESSION_LARGE: 'a session is large enough to slow its requests',
-  LIMPET_STORE_FIELD:
-    "the app uses an adopted store's own field, such as `store.sessions`, which lacks Limpet's sessions",
   LIMPET_STORE_KEY: "two stores of the app have the same key, and the second stays in one worker's memory",
   LIMPET_STORE_UNCERTAIN:
     'a session was not opened, because it may belong to another store that the app makes during requests',

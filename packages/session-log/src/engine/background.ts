@@ -82,6 +82,12 @@ export class Background {
     this.#turn('view');
   }
 
+  /** Reads the logs at once. False if that has not reached their ends. */
+  catchUp(): boolean {
+    this.#turn('view');
+    return this.isIndexCurrent && this.why === null;
+  }
+
   /** Compacts for a commit that would otherwise be refused, so only the amount is limited. */
   compactNow(hasRoom: () => boolean): void {
     const { sessions, handedOver } = this.#parts;

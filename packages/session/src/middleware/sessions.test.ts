@@ -15,29 +15,39 @@ test('refuses destroyAll() without an index, and a second index in one app', asy
   expect(await sessions.destroyAll({} as never).catch(code)).toBe('LIMPET_SESSION_OPTION');
 });
 
-test('ends the sessions of one user by value and type, also one that a request runs on', async () => {
-  const users: Record<string, IndexValue> = { '/text': '7', '/number': 7, '/big': 7n };
+test('ends the sessions of one user whatever type the id has, also one that a request runs on', async () => {
+  const users: Record<string, IndexValue> = { '/text': '7', '/number': 7, '/big': 7n, '/other': '07' };
   const handler: AppHandler = async (req, res) => {
     const user = users[req.url ?? ''];
     if (user !== undefined) req.session['userId'] = user;
-    if (req.url === '/leave') return res.end(String(await sessions.destroyAll(7)));
+    if (req.url === '/leave') return res.end(String(await sessions.destroyAll('7')));
     return res.end(String(req.session['userId']));
   };
   const client = await serve(handler, { index: 'userId' });
   const cookies = new Map<string, string>();
-  for (const path of ['/text', '/number', '/big', '/number']) {
+  for (const path of ['/other', '/text', '/number', '/big', '/number']) {
     client.cookie = '';
     await client.get(path);
     cookies.set(path, client.cookie);
   }
-  expect((await client.get('/leave')).text).toBe('2');
+  expect((await client.get('/leave')).text).toBe('4');
   const left = await Promise.all(
     [...cookies].map(async ([path, cookie]) => [path, (await client.get('/', { cookie })).text]),
   );
   expect(left).toEqual([
-    ['/text', '7'],
+    ['/other', '07'],
+    ['/text', 'undefined'],
     ['/number', 'undefined'],
-    ['/big', '7'],
+    ['/big', 'undefined'],
+  ]);
+});
+
+test.each([7, -1, 2 ** 40, 1.5, 2n ** 70n])('matches the id %s and its text with each other', (id) => {
+  const [number, text] = [id, String(id)].map((value) => encode('userId', value)) as [Encoded, Encoded];
+  expect([matcherOf(number)(text), matcherOf(text)(number), matcherOf(text)(encode('userId', 8))]).toEqual([
+    true,
+    true,
+    false,
   ]);
 });
 

@@ -55,8 +55,8 @@ const namesOf = (options: IdentifyingOptions): readonly string[] =>
   digestsOf(options.secret).map((digest) => `${placeOf(options)} ${digest}`);
 
 /** Whether a worker's search for these names finds the session. */
-export const hasName = (attributes: Attributes, names: readonly string[]): boolean =>
-  [nameLabel, formerLabel].some((label) => names.includes(textOf(attributes, label) ?? ''));
+export const hasName = (attributes: Attributes, names: readonly string[] | null): boolean =>
+  names === null || [nameLabel, formerLabel].some((label) => names.includes(textOf(attributes, label) ?? ''));
 
 const hasLabel = (attributes: Attributes, label: string, value: Encoded | null): boolean => {
   const stored = attributes.get(label);

@@ -1,0 +1,21 @@
+// An app that lists and clears its store: that of `limpet()`, or with ADOPTED the memory store.
+import express from 'express';
+import session from 'express-session';
+import { limpet } from 'limpet/express-session';
+
+const store = process.env.ADOPTED ? { resave: false, saveUninitialized: false } : limpet();
+const app = express().use(session({ secret: 'a secret', ...store }));
+app.get('/in', (req, res) => {
+  req.session.user = req.query.user;
+  res.send(process.env.LIMPET_NODE);
+});
+app.get('/me', (req, res) => res.send(req.session.user ?? 'nobody'));
+const reply = (res, show) => (error, result) => res.send(error ? error.code : String(show(result)));
+const usersIn = (all) =>
+  Object.values(all)
+    .map(({ user }) => user)
+    .sort();
+app.get('/all', (req, res) => req.sessionStore.all(reply(res, usersIn)));
+app.get('/length', (req, res) => req.sessionStore.length(reply(res, Number)));
+app.get('/clear', (req, res) => req.sessionStore.clear(reply(res, () => 'cleared')));
+app.listen(process.env.PORT);
