@@ -50,7 +50,7 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
 
   test('has the paths that the install names', async () => {
     await before.create();
-    const output = await before.run(`${before.install} --writable uploads --writable shop.db --git --session-sync 1s`);
+    const output = await before.run(`${before.install} --writable uploads --writable shop.db --git`);
     expect(output).toContain('backup /etc/limpet/shop.service.json /srv/shop /var/lib/shop\n');
     await before.push(greet('second'));
     await before.run('limpet service install --shared notes');
@@ -75,6 +75,8 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
     const read =
       "sqlite3 /run/var/lib/shop/shop.db.copy 'PRAGMA journal_mode' 'SELECT name FROM files WHERE rowid = 20'";
     expect(await old.run(read)).toBe('wal\n20');
+    expect(await old.run('ls /var/lib/shop/limpet/sessions')).toContain('limpet-log-');
+    expect(await old.run('tar -tzf ~/shop.tar.gz')).not.toContain('limpet-log-');
     carryOver('shop');
   });
 
@@ -93,10 +95,10 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
     await expect.poll(countFailures).toBe(failuresBefore + 1);
   });
 
-  test('gives a fresh host the newest code, all data, the secret and the sessions', async () => {
+  test('gives a fresh host the newest code, all data and the secret, but no sessions', async () => {
     expect(await fresh.run(restore.join('\n'))).not.toContain('warning');
     expect([await after.get('/'), await after.get('/uploads/a'), await after.get('/secret')]).toEqual([
-      'newest 2',
+      'newest 1',
       'bytes of /uploads/a',
       'private',
     ]);
@@ -118,7 +120,7 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
       await after.get('/'),
       await after.get('/rows'),
       await after.run('cat /var/lib/shop/current/notes/a'),
-    ]).toEqual(['restored 3', expect.stringMatching(/^1 2 .* restored$/), 'note']);
+    ]).toEqual(['restored 2', expect.stringMatching(/^1 2 .* restored$/), 'note']);
   });
 });
 

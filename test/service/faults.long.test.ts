@@ -155,6 +155,8 @@ describe('systemd', () => {
 
   test('shows a stop that could not save as failed', async () => {
     const folder = '/var/lib/shop/limpet/sessions';
+    // The session log must be elsewhere, to outlast that folder.
+    await host.run('limpet service install --session-sync 0');
     await host.run(`rm -rf ${folder}\ntouch ${folder}\nsystemctl stop shop\nsystemctl is-failed shop`);
     await host.until('journalctl -u shop -p warning | grep "not saved"');
     await host.run(`rm ${folder}\nsystemctl start shop`);

@@ -10,7 +10,8 @@ app.get('/in', (req, res) => {
   res.send(process.env.LIMPET_NODE);
 });
 app.get('/me', (req, res) => res.send(req.session.user ?? 'nobody'));
-const reply = (res, show) => (error, result) => res.send(error ? error.code : String(show(result)));
+const reply = (res, show) => (error, result) =>
+  error ? res.status(500).send(error.code) : res.send(String(show(result)));
 const usersIn = (all) =>
   Object.values(all)
     .map(({ user }) => user)

@@ -73,7 +73,7 @@ export const sessionLogOptions = {
     takes: 'restart',
     means: 'Size limit of the session log, for all nodes together. Live sessions may fill only a part of it.',
     effect:
-      "The session log never takes more than 90 % of the free space. In shared memory, the default is a quarter of the machine's or container's memory.",
+      "The session log never takes more than 90 % of the free space. The default is a quarter of the machine's or container's memory.",
   },
   sessionSync: {
     reader: durationOrNever(10, 3_600_000),
@@ -81,6 +81,7 @@ export const sessionLogOptions = {
     takes: 'stop',
     means:
       'How often Limpet syncs the session log to disk, in the background. If you set this option without --session-log, the session log is in the run directory.',
-    effect: 'A power cut then loses the changes of about one interval. With 0, Limpet never syncs the session log.',
+    effect:
+      'A power cut then loses the changes of about one interval, but no sign-out. With 0, Limpet never syncs. For a service, the default is 1s.',
   },
 } satisfies OptionTable;

@@ -40,8 +40,8 @@ export class EngineWorker {
   wakes = 0;
   #turn = (): void => {};
 
-  constructor(folder: string, node: NodeId, files: LogFiles, bytesMax?: number) {
-    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files, bytesMax });
+  constructor(folder: string, node: NodeId, files: LogFiles, bytesMax?: number, isSynced = false) {
+    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files, bytesMax, isSynced });
     this.engine = new LogEngine({
       ...{ node, incarnation: 1, log: this.log, rank: createRank(key), done: () => {} },
       ...lifetimes,

@@ -15,7 +15,7 @@ import {
   removeAbandoned,
   removeLogFolder,
 } from './log-folder.ts';
-import { defaultLogBytes, memoryBehind, sharedMemory } from './log-location.ts';
+import { defaultLogBytes, machineMemory, sharedMemory } from './log-location.ts';
 import { isSaved } from './orphaned-log.ts';
 import { saveLog, saveLogEarly } from './save.ts';
 import { removeSavedFiles } from './saved-files.ts';
@@ -73,9 +73,9 @@ export class CurrentLog {
     };
   }
 
-  /** The budget of the logs; null: only their file system limits them. */
-  get bytesMax(): number | null {
-    return this.#options.sessionLogBytes ?? defaultLogBytes(memoryBehind(dirname(this.path)), this.#loadedBytes);
+  /** The budget of the logs. */
+  get bytesMax(): number {
+    return this.#options.sessionLogBytes ?? defaultLogBytes(machineMemory(), this.#loadedBytes);
   }
 
   /** Records what the loaded sessions take, if the default budget depends on it. Throws when it cannot. */

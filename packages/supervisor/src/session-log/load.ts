@@ -230,12 +230,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
   try {
     log.claim();
     const { bytesMax } = log;
-    loaded = await copyOrReturn(
-      source,
-      logsIn(path),
-      { ...filterOf(parts, left, aheadMs), ...(bytesMax && { bytesMax }) },
-      parts,
-    );
+    loaded = await copyOrReturn(source, logsIn(path), { ...filterOf(parts, left, aheadMs), bytesMax }, parts);
     if (loaded.error !== null) throw new Error(loaded.error);
     log.recordLoadedBytes(loaded.liveBytes);
     await syncTree(path);

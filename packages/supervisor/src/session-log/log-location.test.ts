@@ -1,6 +1,9 @@
+import { join } from 'node:path';
 import { defaultConfig } from '@limpet/config';
 import { expect, test } from 'vitest';
-import { decideLogLocation, defaultLogBytes } from './log-location.ts';
+import { runDirectoryAt } from '../run-directory/run-directory.ts';
+import { CurrentLog } from './current-log.ts';
+import { decideLogLocation, defaultLogBytes, machineMemory } from './log-location.ts';
 
 const mib = 1024 ** 2;
 
@@ -25,8 +28,13 @@ test.each([
   ['is a quarter of the memory', 512 * mib, 0, 128 * mib],
   ['stays when the loaded sessions fit', 512 * mib, 100 * mib, 128 * mib],
   ['is raised for loaded sessions that do not fit', 512 * mib, 140 * mib, 200 * mib],
-  ['is left to the file system on a disk', null, 0, null],
 ])('the default budget %s', (_, memory, loaded, expected) => {
   const bytes = defaultLogBytes(memory, loaded);
-  expect(bytes && Math.round(bytes / mib)).toBe(expected && expected / mib);
+  expect(Math.round(bytes / mib)).toBe(expected / mib);
+});
+
+test('a log on a disk has the budget of one in shared memory', () => {
+  const parts = { run: runDirectoryAt('/var/lib/shop/limpet'), options: defaultConfig(), clockZeroMs: 0, loaded: [] };
+  const log = new CurrentLog({ ...parts, path: join(import.meta.dirname, 'limpet-log-0') });
+  expect(log.bytesMax).toBe(Math.floor(machineMemory() / 4));
 });

@@ -1,7 +1,7 @@
 import { accessSync, constants, statfsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import type { Config } from '@limpet/config';
-import { liveShares } from '@limpet/core';
+import { attempt, liveShares } from '@limpet/core';
 
 export const sharedMemory = '/dev/shm';
 const mib = 1024 ** 2;
@@ -57,24 +57,20 @@ export function decideLogLocation(
 }
 
 /**
- * The budget of a log without `--session-log-bytes`; null: only its file system limits it. It is raised for loaded sessions that could not
- * be changed under it. `memoryBytes`: null for a log on disk.
+ * The budget of a log without `--session-log-bytes`. It holds on a disk too, which the app's data needs. It is raised for loaded sessions
+ * that could not be changed under it.
  */
-export function defaultLogBytes(memoryBytes: number | null, loadedBytes: number): number | null {
-  if (memoryBytes === null) return null;
+export function defaultLogBytes(memoryBytes: number, loadedBytes: number): number {
   const bytes = Math.floor(memoryShare * memoryBytes);
   return loadedBytes > liveShares.change * bytes ? Math.ceil(loadedBytes / 0.7) : bytes;
 }
 
-/** The memory of this machine or container if the files in this folder take it; else null. */
-export function memoryBehind(folder: string): number | null {
-  try {
-    if (!memoryFileSystems.includes(statfsSync(folder).type)) return null;
-  } catch {
-    return null;
-  }
-  return Math.min(totalmem(), process.constrainedMemory() || totalmem());
-}
+/** The memory of this machine or container, in bytes. */
+export const machineMemory = (): number => Math.min(totalmem(), process.constrainedMemory() || totalmem());
+
+/** Whether the files in this folder take memory. */
+export const isInMemory = (folder: string): boolean =>
+  attempt(() => memoryFileSystems.includes(statfsSync(folder).type), false);
 
 /** In bytes; null where this process cannot write there. */
 export function freeSharedMemory(): number | null {

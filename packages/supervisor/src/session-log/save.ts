@@ -6,7 +6,7 @@ import { namesIn, reasonOf, replaceFile, syncFolder, syncTree } from '../base/fi
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import { ViewHistory } from '../run-directory/view-history.ts';
 import { type LogFolder, logsIn, removeLogFolder, setAsideLogFolder } from './log-folder.ts';
-import { memoryBehind } from './log-location.ts';
+import { isInMemory } from './log-location.ts';
 import {
   earlyNameOf,
   type Manifest,
@@ -81,8 +81,7 @@ export async function saveLog(
     removeSavedFiles(run.saved, [...folder.loaded, earlyNameOf(path)]);
     const why = report.isIncomplete ? `${report.damage}; ${setAsideLogFolder(path, run)}` : report.damage;
     if (!report.isIncomplete) removeLogFolder(path, run);
-    const isInMemory = memoryBehind(run.path) !== null;
-    return { sessions, unsaved: report.unreadable, why, ms: ms(), ...(isInMemory && { isInMemory }) };
+    return { sessions, unsaved: report.unreadable, why, ms: ms(), ...(isInMemory(run.path) && { isInMemory: true }) };
   } catch (error) {
     removeSavedFiles(run.saved, []);
     return { sessions: 0, unsaved: sessions, why: reasonOf(error), ms: ms(), keptIn: path };
