@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memoryBehind } from '../../packages/supervisor/src/session-log/log-location.ts';
+import { isInMemory } from '../../packages/supervisor/src/session-log/log-location.ts';
 
 const sharedMemory = '/dev/shm';
 
@@ -19,5 +19,4 @@ export function logsInSharedMemory(folder: string): readonly string[] {
 }
 
 /** What a stop says of the sessions. Some systems have their temporary folders in memory. */
-export const savedWordFor = (runDir: string): string =>
-  memoryBehind(runDir) === null ? 'saved' : 'kept only in memory';
+export const savedWordFor = (runDir: string): string => (isInMemory(runDir) ? 'kept only in memory' : 'saved');
