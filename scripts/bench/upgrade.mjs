@@ -23,7 +23,7 @@ async function install(host) {
   await host.run('apt-get install -y certbot');
   await startAuthority(host);
   await host.run(`${acceptTerms}\nnpm install ./${tarballName} express express-session`);
-  await host.run('npx limpet service install app.mjs --domain shop.localhost --preset production --compress');
+  await host.run('npx limpet service install app.mjs --nodes 4 --domain shop.localhost --preset production --compress');
 }
 
 async function measure(host, command) {

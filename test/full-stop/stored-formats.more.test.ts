@@ -198,7 +198,7 @@ describe.each([
   });
 
   test('open on one node without a flag, with a warning that asks the owner to choose', async () => {
-    const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 1 });
+    const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 'default' });
     for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored('saved', 'cookies.json'))))
       expect([kind, (await clientOf(cluster, ada).get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada' }]);
     expect(cluster.output()).toMatch(/goes on adopting.*--adopt-sessions on/);
@@ -250,7 +250,7 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
       writeFileSync(join(folder, 'releases', release, 'app.cjs'), text);
     }
     symlinkSync(join(folder, 'releases', '3'), join(folder, 'current'));
-    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 1, flags: ['--keep-deploy'] });
+    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 'default', flags: ['--keep-deploy'] });
     expect((await new Client(cluster.url).get('/release')).body).toBe('2');
     await expectUsers(cluster, 'deployed', ['ann', 'cy']);
   });
@@ -259,7 +259,7 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
     const folder = folderOf(stored, 'in-redis');
     const [, url] = await restoreRedis(stored, 'in-redis');
     replaceFormerUrl(folder, url);
-    await expectUsers(await startCluster({ folder, app, nodes: 1 }), 'in-redis', ['ann', 'bob', 'cy']);
+    await expectUsers(await startCluster({ folder, app, nodes: 'default' }), 'in-redis', ['ann', 'bob', 'cy']);
   });
 
   test('move to the Redis that the cluster has left, with the changes and sign-outs that Redis has missed', async () => {

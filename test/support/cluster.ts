@@ -21,7 +21,8 @@ export interface SpawnedClusterOptions {
   readonly app?: string | null;
   /** Running external upstreams to use instead of an app: `n1=http://127.0.0.1:8081`. */
   readonly upstreams?: readonly string[];
-  readonly nodes?: number;
+  /** Memory stores are adopted with any number. `default` gives neither `--nodes` nor that choice. */
+  readonly nodes?: number | 'default';
   readonly balancers?: number;
   /** Further flags of `limpet start`. */
   readonly flags?: readonly string[];
@@ -132,8 +133,11 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
   const runDir = join(folder, '.limpet');
   const { upstreams = [], balancers = 1, flags = [], appArguments = [] } = options;
   const { app = upstreams.length > 0 ? null : counterApp } = options;
-  const { nodes = app === null ? 0 : 4 } = options;
-  const what = app === null ? upstreams.flatMap((one) => ['--upstream', one]) : [app, '--nodes', String(nodes)];
+  const { nodes: asked = app === null ? 0 : 4 } = options;
+  const nodes = asked === 'default' ? 1 : asked;
+  const nodeFlags = asked === 'default' ? [] : ['--nodes', String(nodes)];
+  const adoption = asked === 1 ? { LIMPET_ADOPT_SESSIONS: 'on' } : {};
+  const what = app === null ? upstreams.flatMap((one) => ['--upstream', one]) : [app, ...nodeFlags];
   const counts = ['--balancers', String(balancers)];
   const ports = ['--port', '0', '--admin-port', '0', '--run-dir', runDir, '--log', 'json'];
   const tail = appArguments.length > 0 ? ['--', ...appArguments] : [];
@@ -141,7 +145,7 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
   const [program = '', ...args] = options.through ? options.through(plain) : plain;
   const supervisor = spawn(program, args, {
     cwd: folder,
-    env: { ...process.env, NODE_ENV: 'production', ...timesEnv(), ...options.env, LIMPET_TEST_MARK: mark },
+    env: { ...process.env, NODE_ENV: 'production', ...timesEnv(), ...adoption, ...options.env, LIMPET_TEST_MARK: mark },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 

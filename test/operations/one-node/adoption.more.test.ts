@@ -35,10 +35,7 @@ test('without a flag the app runs once, the start says what that means, and no u
 test('neither a scale nor a reload turns adoption on, and both say so', async () => {
   const cluster = await startByDefault(folderWith(app));
   expect((await command(cluster, 'scale', '2')).stdout).toContain('A reload or limpet scale does not change this');
-  writeFileSync(
-    join(cluster.folder, 'limpet.config.json'),
-    '{ "nodes": 2, "sessionBytes": "2m" }',
-  );
+  writeFileSync(join(cluster.folder, 'limpet.config.json'), '{ "nodes": 2, "sessionBytes": "2m" }');
   const { code, stdout } = await command(cluster, 'reload');
   expect([code, stdout]).toEqual([0, expect.stringMatching(/--adopt-sessions: was off, now on; cannot change while/)]);
   expect(stdout).toContain('the nodes restart');

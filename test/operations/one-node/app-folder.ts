@@ -24,8 +24,7 @@ export const startByDefault = (folder: string, options: SpawnedClusterOptions = 
     ...options,
     app: 'app.cjs',
     folder,
-    nodes: 1,
-    through: (words) => words.toSpliced(words.indexOf('--nodes'), 2),
+    nodes: 'default',
   });
 
 export const command = ({ folder }: SpawnedCluster, ...words: string[]): Promise<CommandResult> =>
