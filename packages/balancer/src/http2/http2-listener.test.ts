@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { CrashSuspects } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { SendQueues } from '../connection/send-queues.ts';
+import { ChunkedBodies } from '../http/chunked-bodies.ts';
 import { BodyBufferLimit } from '../http/request-body.ts';
 import {
   ConnectionBudget,
@@ -50,6 +51,7 @@ async function start(): Promise<{ readonly front: Http2Listener; readonly port: 
       retries: new RetryBudget(),
       sessions: new SessionRequests(),
       bodies: new BodyBufferLimit(0),
+      chunkedBodies: new ChunkedBodies(0),
       pools: new Pools(log, { reports: () => {}, pins: () => false }),
       tunnels: new Semaphore(0),
       budget: new ConnectionBudget(),

@@ -62,6 +62,10 @@ export class ServedPool {
     return this.#plan.timeoutMs;
   }
 
+  get bufferChunked(): number | undefined {
+    return this.#plan.bufferChunked;
+  }
+
   get pins(): PoolPins {
     return this.#pins;
   }

@@ -24,6 +24,7 @@ const translated = [
   'healthCheck',
   'slowStart',
   'upstreamTimeout',
+  'bufferChunked',
   'upstreamHost',
   'upstreamPath',
   'proxyRedirect',
@@ -66,6 +67,8 @@ export interface PoolPlan extends Partial<FieldsOf<PassedOptions>> {
   readonly ciphers?: string;
   /** Time limit for the response head; 0: none. Absent: the same as for the app's nodes. */
   readonly timeoutMs?: number;
+  /** A chunked request body is read whole, up to this many bytes, and sent with its length. Absent: it is streamed. */
+  readonly bufferChunked?: number;
   /** The Host header for upstreams, or `hostOfUpstream`. Absent: the client's. */
   readonly upstreamHost?: string;
   /** Replaces the matched prefix of `paths`. It has no trailing slash, so the root is empty. Absent: the path is unchanged. */
@@ -107,6 +110,7 @@ function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
     ...(versions !== null && { versions }),
     ...(ciphers !== null && { ciphers }),
     timeoutMs: own.upstreamTimeout,
+    ...(own.bufferChunked > 0 && { bufferChunked: own.bufferChunked }),
     ...(host !== 'preserve' && { upstreamHost: host }),
     ...(path !== null && { upstreamPath: path.replace(/\/+$/, '') }),
     ...(own.proxyRedirect === 'off' && { keepsRedirects: true }),

@@ -1,4 +1,4 @@
-import { ciphers, duration, durationOrNever, onOff, path, text, toggle } from '../parsing/option-readers.ts';
+import { ciphers, duration, durationOrNever, onOff, path, size, text, toggle } from '../parsing/option-readers.ts';
 import { hour, year } from '../parsing/quantities.ts';
 import type { ValuesOf } from '../parsing/reader.ts';
 import { allTaking } from '../parsing/reader.ts';
@@ -57,6 +57,12 @@ export const poolOptions = allTaking(null, {
       'Time that an upstream has to begin its response, like proxy_read_timeout of nginx and timeout server of HAProxy.',
     effect:
       'After this time the client gets 504. Limpet sends a GET to another upstream instead, if the user loses no session by that. Slow exports and long polling may need more time.',
+  },
+  bufferChunked: {
+    reader: size(0, 256 * 1024 * 1024),
+    byDefault: '0',
+    means: 'Size up to which Limpet reads a chunked request body whole, and sends it with its length.',
+    effect: 'A larger one gets 413. With 0, Limpet streams such bodies.',
   },
   upstreamHost: {
     reader: { ...hostHeader, allowed: `preserve, upstream, or ${hostHeader.allowed}` },

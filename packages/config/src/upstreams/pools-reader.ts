@@ -52,7 +52,7 @@ export const ownFields = {
   preset: {
     reader: choice(...poolPresetNames),
     byDefault: null,
-    means: 'Kind of upstream, which sets the session cookie and the affinity method.',
+    means: 'Kind of upstream, which sets defaults such as the session cookie and the affinity method.',
     effect: 'Explicit settings of the pool take precedence.',
   },
 };
