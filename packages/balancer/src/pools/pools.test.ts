@@ -53,7 +53,7 @@ test.each(['fast', 'careful'] as const)(
       'x-forwarded-proto': 'http',
       'x-forwarded-host': 'a.example',
     });
-    expect(headers['x-real-ip']).toBeUndefined();
+    expect(headers).not.toHaveProperty('x-real-ip');
     expect(headers).toMatchObject({ 'cdn-loop': expect.stringMatching(/^limpet-[0-9a-f]{8}$/) });
     expect(headers.via).toBeUndefined();
     expect(rawHeaders.filter((_, at) => at % 2 === 0 && /^limpet/i.test(rawHeaders[at] ?? ''))).toEqual([]);

@@ -38,13 +38,14 @@ function attemptLines(info: AttemptInfo): string {
 
 /** The balancer has made or verified each of these values, so none can end a line. */
 export function internalLines(
-  { head, session, hasOtherSessions, keyed, cache }: ProxyRequest,
+  { head, session, hasOtherSessions, isInRoom, keyed, cache }: ProxyRequest,
   info: AttemptInfo,
 ): string {
   const first = info.prior === null ? attemptLines(info) : attemptLines(info) + line(internalHeaders.prior, info.prior);
   let lines = cache.internalLinesOf(first, head.client, session);
   if (head.localLines !== undefined) lines += line(internalHeaders.local, 1);
   if (hasOtherSessions) lines += line(internalHeaders.others, 1);
+  if (isInRoom) lines += line(internalHeaders.room, 1);
   if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
   if (info.announcesStart) lines += line(internalHeaders.admit, 1);
   return lines;

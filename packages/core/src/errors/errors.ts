@@ -55,6 +55,12 @@ const frameworkTable = {
     status: 401,
     text: 'the client of this connection has no session, or its session has ended: load a page that creates one, then reconnect',
   },
+  LIMPET_SESSION_IN_ROOM: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: "the hash of --stickiness has sent this request to its room's node, but session() and limpet() work only on the session's node: keep them off the requests of a room, use express-session without limpet(), or run one node",
+  },
   LIMPET_OLD_SOCKET_IO: {
     fault: 'app',
     retryable: false,

@@ -24,7 +24,7 @@ import {
   unloadedBy,
   type Verdict,
 } from '../engine/engine.ts';
-import { assignError, inOneLine, warnOnce } from '../engine/request-errors.ts';
+import { assignError, inOneLine, refuseInRoom, warnOnce } from '../engine/request-errors.ts';
 import type { ResponseHooks, SessionIdUpdate } from '../request/facade.ts';
 import { declareSchema, isReadable, type WantedIdleTimeout } from '../request/hidden-attributes.ts';
 import { RequestSession } from '../request/request-session.ts';
@@ -40,7 +40,7 @@ import {
   type WorkerRequestContext,
 } from '../runtime/runtime.ts';
 import { checkOptions, type SessionOptions } from './options.ts';
-import { refuseRequest } from './refusal.ts';
+import { refusalBy, refuseRequest } from './refusal.ts';
 import { type HeadAddition, lingerMs, noAddition, onHead, ResponseEnd } from './response.ts';
 import { indexBy } from './sessions.ts';
 
@@ -210,6 +210,10 @@ class HttpSession implements ResponseHooks, Participant {
   /** Opens the session that the client has presented, and then calls the app. */
   open(next: (error?: unknown) => void): void {
     const [id, context] = [this.#presented, this.#context];
+    if (context?.isInRoom && this.#engine.sealer === undefined) {
+      this.#failInRoom(next);
+      return;
+    }
     const begin = (record: SessionHandle | null): void => {
       this.#attach(record).touch();
       next();
@@ -237,6 +241,14 @@ class HttpSession implements ResponseHooks, Participant {
         next(inOneLine(error));
       },
     );
+  }
+
+  /** A new session in its place would sign the user out. */
+  #failInRoom(next: (error?: unknown) => void): void {
+    const error = refuseInRoom();
+    this.#attach(null).fail(refusalBy(error));
+    assignError(error, this.refuse);
+    next(inOneLine(error));
   }
 
   #attach(record: SessionHandle | null): RequestSession {

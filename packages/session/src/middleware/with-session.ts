@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
 import { ResponseCookie } from '../cookie/session-cookie.ts';
 import { rejectUnsafe, safe } from '../engine/engine.ts';
-import { assignError } from '../engine/request-errors.ts';
+import { assignError, refuseInRoom } from '../engine/request-errors.ts';
 import type { SessionScope } from '../request/facade.ts';
 import { assertReadable, isReadable } from '../request/hidden-attributes.ts';
 import { RequestSession } from '../request/request-session.ts';
@@ -43,8 +43,9 @@ async function useSession<Result>(
 ): Promise<Result> {
   const runtime = currentRuntime();
   const engine = currentEngine();
-  const known = engine.sealer === undefined ? runtime?.contextOf(request)?.session : undefined;
-  const id = known ?? findId(request, engine, cookieName(), runtime?.headerName ?? null);
+  const context = engine.sealer === undefined ? runtime?.contextOf(request) : undefined;
+  if (context?.isInRoom) throw refuseInRoom();
+  const id = context?.session ?? findId(request, engine, cookieName(), runtime?.headerName ?? null);
   if (id === null) throw new LimpetError('LIMPET_NO_SESSION');
   const own = { request: randomRequestId(), keyed: null };
   const leave = (error: unknown): never => {
