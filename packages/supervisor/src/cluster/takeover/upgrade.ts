@@ -2,14 +2,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failureTime, type NodeId, verdicts } from '@limpet/core';
 import { type Audience, badCommand, because, ownReason, type Reason } from '../../base/events.ts';
 import { reasonOf } from '../../base/files.ts';
+import type { RunningChild } from '../../processes/running-child.ts';
 import { runTrial } from '../../processes/trial.ts';
 import { operationTickMs } from '../../rules/operations/machine.ts';
 import { describeRuntime, ownRuntime } from '../../run-directory/process-table.ts';
-import { type ClusterContext, isEnding, type UpgradeState } from '../context.ts';
+import { type ClusterContext, isEnding, refuseDuringStop, type UpgradeState } from '../context.ts';
 import { restartFrom } from '../operations.ts';
 import { withNewEnvironment } from '../reload.ts';
 import { describeCluster, type Status } from '../status.ts';
 import { describeCut } from '../stop.ts';
+import { checkModules } from '../versions/check-modules.ts';
 import { reportOperation } from '../view-change.ts';
 import { welcomeBalancers } from '../welcome.ts';
 
@@ -20,6 +22,9 @@ import { welcomeBalancers } from '../welcome.ts';
 
 /** How long a balancer may take to send its pins. */
 const pinsMs = failureTime(3_000);
+const repairCheckMs = 250;
+/** An app could print the line about cut requests too. */
+const warningsMax = 100;
 
 /** What the operator has to finish before an upgrade, or null. A version that is only kept for open pages is no obstacle. */
 export function findUnfinished(
@@ -38,9 +43,31 @@ export function findUnfinished(
 const findOwnUnfinished = (cluster: ClusterContext): string | null =>
   findUnfinished(describeCluster(cluster, 'text'), cluster.test !== null);
 
+/**
+ * A file that the workers have loaded, that has changed since, and that has not been written again since a version failed its test or was
+ * rolled back. Only the supervisor that has seen that failure knows it.
+ */
+export async function findRefusedFile(cluster: ClusterContext): Promise<string | null> {
+  const { lastRecall } = cluster.state;
+  if (lastRecall === null || lastRecall.isOverruled) return null;
+  const replies = await checkModules(cluster, cluster.desired.main.nodes);
+  return replies.find((reply) => reply?.file && (reply.writtenSinceMs ?? 0) <= lastRecall.atMs)?.file ?? null;
+}
+
+const isStopping = (cluster: ClusterContext): boolean => isEnding(cluster) || cluster.stop.hasBegun;
+
+/** Tells the log, and the command that follows the upgrade. */
+function warn(cluster: ClusterContext, warning: Reason): void {
+  const { upgrade } = cluster;
+  if (upgrade === null || upgrade.warnings.length >= warningsMax) return;
+  cluster.upgrade = { ...upgrade, warnings: [...upgrade.warnings, warning] };
+  cluster.warn(warning.open);
+}
+
 /** Begins to replace the balancers, and then the workers. The status shows the progress. Throws LIMPET_BAD_COMMAND. */
 export function beginUpgrade(cluster: ClusterContext): void {
   if (cluster.phase !== 'ready') throw badCommand('the cluster is starting or stopping');
+  refuseDuringStop(cluster);
   if (cluster.upgrade !== null) throw badCommand('another limpet upgrade has begun');
   const unfinished = findOwnUnfinished(cluster);
   if (unfinished !== null) throw badCommand(unfinished);
@@ -48,18 +75,32 @@ export function beginUpgrade(cluster: ClusterContext): void {
   const inherited = cluster.inheritance?.orphans.living.flatMap(({ runtime }) => runtime ?? []) ?? [];
   const from = inherited.map(describeRuntime).find((one) => one !== to) ?? to;
   const enter = (step: UpgradeState['step'], message: string): void => {
-    cluster.upgrade = { from, to, step };
+    cluster.upgrade = { from, to, step, warnings: cluster.upgrade?.warnings ?? [] };
     reportOperation(cluster, null, 'upgrade', `upgrade: ${message}`);
   };
   enter('balancers', `the supervisor runs ${to}, and replaces the processes of ${from}`);
+  const old = [...cluster.balancers.processes, ...cluster.workers.processes];
+  const finish = (): void => enter('done', `all processes run ${to}`);
   void replaceAll(cluster, enter)
     .catch((error: unknown) => ownReason(reasonOf(error)))
     .then((failure) => {
-      if (isEnding(cluster) || cluster.upgrade === null) return;
-      if (failure === null) return enter('done', `all processes run ${to}`);
+      if (isStopping(cluster) || cluster.upgrade === null) return;
+      if (failure === null) return finish();
       cluster.upgrade = { ...cluster.upgrade, failure };
       cluster.warn(`the upgrade has stopped: ${failure.open}`);
+      whenRepaired(cluster, old, finish);
     });
+}
+
+/** A restart or a deploy may replace the processes that a failed upgrade has left. */
+function whenRepaired(cluster: ClusterContext, old: readonly RunningChild[], finish: () => void): void {
+  const { desired, state, environment } = cluster;
+  const stop = environment.pace.every(repairCheckMs, () => {
+    const isWhole = desired.main.nodes.every((node) => !desired.wants(node) || state.ring.includes(node));
+    if (!isWhole || !old.every(({ dead }) => dead)) return;
+    stop();
+    finish();
+  });
 }
 
 /** Resolves when the last old process has ended, or with the reason why the upgrade stops. */
@@ -70,8 +111,10 @@ async function replaceAll(
   const { balancers, control, options } = cluster;
   // A balancer sends its pins at a supervisor's welcome, so they are all here when it has answered.
   await Promise.all(control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe' }, pinsMs)));
+  await warnOfEdits(cluster);
   cluster.stop.forgetCut();
   for (const slot of balancers.slots.slice(0, options.balancers)) {
+    if (isStopping(cluster)) break;
     const replaced = balancers.replace(slot);
     welcomeBalancers(cluster);
     const why = await replaced;
@@ -84,8 +127,8 @@ async function replaceAll(
   await until(cluster, () => !balancers.isReplacing && balancers.surplus.length === 0);
   welcomeBalancers(cluster);
   const cut = describeCut(cluster);
-  if (cut !== null) cluster.warn(cut);
-  if (options.app === null || isEnding(cluster)) return null;
+  if (cut !== null) warn(cluster, ownReason(cut));
+  if (options.app === null || isStopping(cluster)) return null;
 
   const [only, ...others] = cluster.state.ring.filter((node) => cluster.desired.main.nodes.includes(node));
   if (only !== undefined && others.length === 0 && findOwnUnfinished(cluster) === null) {
@@ -97,6 +140,14 @@ async function replaceAll(
   if (unfinished !== null) return ownReason(unfinished);
   enter('workers', 'the nodes restart one at a time');
   return await replaceWorkers(cluster);
+}
+
+/** A node keeps its release, but an app may have been edited in place. */
+async function warnOfEdits(cluster: ClusterContext): Promise<void> {
+  const file = (await checkModules(cluster, cluster.desired.main.nodes)).find((reply) => reply?.file)?.file;
+  if (!file) return;
+  const effect = 'has changed since the workers started, and the new workers run the app as it is on disk now';
+  warn(cluster, { text: `${file} ${effect}`, open: `the app's code ${effect}` });
 }
 
 /** The only worker ends before the next one starts, so an app that does not start would take the site down. */
@@ -117,6 +168,10 @@ async function tryApp(
 
 async function replaceWorkers(cluster: ClusterContext): Promise<Reason | null> {
   const old = cluster.workers.processes;
+  cluster.workers.onCut = (node, text) => {
+    if (cluster.upgrade?.step === 'workers')
+      warn(cluster, { text: `${node}: ${text}`, open: `${node} has cut requests (--drain-time)` });
+  };
   // The link may point to a release that a rollback has withdrawn.
   await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, {}));
   const verdict = verdicts.restart(null);
