@@ -121,6 +121,19 @@ describe('a stop with --server-names', () => {
     expect([await second, (await stopped).code, troubleOf(cluster)]).toEqual(['slow', 0, []]);
   });
 
+  test('refuses a deploy, a restart, a reload and more nodes meanwhile', async () => {
+    const cluster = await start();
+    const slow = await beginSlow(cluster, 'report');
+    const stopped = stop(cluster);
+    await untilWaiting(cluster);
+    for (const words of [['deploy'], ['restart'], ['reload'], ['scale', '2']]) {
+      const { code, stderr } = await runLimpet([...words, '--run-dir', cluster.runDir]);
+      expect([words, code, stderr]).toEqual([words, 1, expect.stringContaining('stopping')]);
+    }
+    slow.finish();
+    expect([await slow.result, (await stopped).code, troubleOf(cluster)]).toEqual(['report', 0, []]);
+  });
+
   test('replaces a worker that dies meanwhile, and ends at a second Ctrl-C', async () => {
     const cluster = await start();
     const client = connectHttp2(Number(new URL(cluster.url).port));

@@ -337,3 +337,57 @@ describe('an upgrade that cannot go on', () => {
     await expectSession();
   });
 });
+
+describe('an upgrade of a service that its owner has changed', () => {
+  const forum = appAt(host, '/srv/forum', 8150);
+  const supervisor = (): Promise<string> => host.run('systemctl show -p MainPID forum');
+  const override = (lines: string): void =>
+    host.write('/etc/systemd/system/forum.service.d/override.conf', `[Service]\n${lines}\n`);
+  const command = 'limpet upgrade --run-dir /var/lib/forum/limpet';
+  async function refusal(): Promise<string> {
+    const [before, message] = [await supervisor(), await forum.refusal(command)];
+    expect(await supervisor()).toBe(before);
+    return message.replace(/\s+/g, ' ');
+  }
+
+  test('keeps the supervisor for PrivateTmp, and for NODE_OPTIONS that Node refuses', async () => {
+    await forum.create();
+    const hang = "app.get('/hang', (_req, res) => res.write('begun'));";
+    await forum.run(`echo "${hang}" >>app.mjs\ncp app.mjs /srv/forum.mjs`);
+    override('PrivateTmp=yes');
+    await forum.run(`${forum.install.replace('--nodes 1', '--nodes 2')} --stop-timeout 2s --drain-time 1s`);
+    expect(await refusal()).toContain('has PrivateTmp');
+    override('');
+    await host.run('systemctl daemon-reload\nsystemctl restart forum');
+    override('Environment="NODE_OPTIONS=--no-deprecation --no-such-option"');
+    expect(await refusal()).toMatch(/NODE_OPTIONS of forum: .*--no-such-option/);
+    override('Environment=NODE_OPTIONS=--no-deprecation');
+  });
+
+  test('refuses code that has failed its test, and names a later edit and the requests that it cuts', async () => {
+    await forum.run('echo "// refused" >>app.mjs');
+    await forum.refusal('limpet deploy --run-dir /var/lib/forum/limpet --test false');
+    expect(await refusal()).toContain('/srv/forum/app.mjs has changed for a version that has failed its test');
+    await forum.run('cp /srv/forum.mjs app.mjs');
+    // Each request is cut, first by the old balancer and then by an old worker.
+    const hanging = host.run(
+      'until [ -e /run/forum ]; do curl -sN http://127.0.0.1:8150/hang >>/run/hang || true; done',
+    );
+    await host.until('grep begun /run/hang');
+    const output = await forum.run(command).finally(() => host.run('touch /run/forum\nsystemctl restart forum'));
+    await hanging;
+    expect(output).toContain('warning: /srv/forum/app.mjs has changed since the workers started');
+    expect(output).toContain('warning: 1 running request was cut after 2 s');
+    expect(output).toMatch(/warning: n\d: 1 request was cut after 1 s \(--drain-time\): GET \/hang/);
+  });
+
+  test('is complete in the status once a restart has replaced the workers that a failure has left', async () => {
+    const status = 'limpet status --run-dir /var/lib/forum/limpet';
+    await forum.run(`echo 'throw new Error("broken")' >app.mjs`);
+    await forum.refusal(command);
+    expect(await host.run(status)).toContain('has stopped');
+    await forum.run('cp /srv/forum.mjs app.mjs\nlimpet restart --run-dir /var/lib/forum/limpet');
+    await host.until(`${status} | grep 'is complete'`);
+    await forum.run('limpet service uninstall --name forum');
+  });
+});

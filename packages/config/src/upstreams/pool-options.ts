@@ -21,7 +21,7 @@ export const poolOptions = allTaking(null, {
     reader: stickiness,
     byDefault: 'insert',
     means:
-      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With `route`, the session cookie names the upstream, as Tomcat's does. With `learn`, Limpet remembers the session id. With `insert`, Limpet adds a cookie. With `hash`, it chooses by a value of the request, and with `ip` by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session.",
+      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With `route`, the session cookie names the upstream, as Tomcat's does. With `learn`, Limpet remembers the session id. With `insert`, Limpet adds a cookie. With `hash`, it chooses by a value of the request, and with `ip` by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session, and a leading `hash` for all.",
     effect:
       'With `none`, Limpet picks two upstreams for each request and takes the less busy one. For an app, Limpet by default follows the session id that the app sets, or else adds a cookie.',
   },

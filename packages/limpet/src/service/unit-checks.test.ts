@@ -21,8 +21,8 @@ test.each([
 
 test('tells a private /tmp from a mount of the machine', () => {
   const root = '22 1 8:1 / / rw - ext4 /dev/sda1 rw\n';
-  expect(
-    hasPrivateTmp(`${root}90 22 8:1 /tmp/systemd-private-1f-shop.service-Ab/tmp /tmp rw - ext4 /dev/sda1 rw\n`),
-  ).toBe(true);
+  expect(hasPrivateTmp(`${root}90 22 0:27 /systemd-private-1f-shop.service-Ab/tmp /tmp rw - tmpfs tmpfs rw\n`)).toBe(
+    true,
+  );
   expect(hasPrivateTmp(`${root}30 22 0:27 / /tmp rw - tmpfs tmpfs rw\n`)).toBe(false);
 });

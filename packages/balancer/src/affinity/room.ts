@@ -1,5 +1,5 @@
 import type { AffinityRequest, Stickiness } from '@limpet/core';
-import { hashValueFromRequest } from '../affinity/session-ids.ts';
+import { hashValueFromRequest } from './session-ids.ts';
 
 /**
  * Whether a hash at the start of the stickiness places this request, as the name of a room does. All users of a room must reach one worker,
