@@ -8,7 +8,7 @@ import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
-import { assetBytesMax, assetsBytesMax, batchBytesMax, draftsBytesMax } from '../limits/limits.ts';
+import { assetBytesMax, assetsBytesMax, batchBytesMax, draftsBytesMax, popularAssetUses } from '../limits/limits.ts';
 import { CompressingDownstream } from './compressing-downstream.ts';
 import { KnownAssets } from './known-assets.ts';
 
@@ -305,6 +305,22 @@ describe('a file that the app sends again and again', () => {
     );
     await fc.assert(property, { numRuns: 250 });
     expect([...seen].sort()).toEqual(['equal cut', 'equal end', 'other cut', 'other end']);
+  });
+
+  test('shrinks further when it has been sent often, also while a client reads the earlier bytes', async () => {
+    const site = new Site();
+    await site.teach(text);
+    const { bytes } = await site.send(text);
+    await site.settle();
+    expect((await site.send(text)).bytes).toBe(bytes);
+    const earlier = site.begin(text.length);
+    for (let use = 0; use < popularAssetUses; use += 1) await site.send(text);
+    await site.settle();
+    await writeAndWait(earlier.down, text);
+    await end(earlier.down);
+    const later = await site.send(text);
+    expect([earlier.client.bytes, later.bytes < bytes]).toEqual([bytes, true]);
+    expect([earlier.client, later].map((client) => client.decode().equals(text))).toEqual([true, true]);
   });
 
   test('keeps the headers of each response', async () => {

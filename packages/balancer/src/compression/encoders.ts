@@ -17,12 +17,13 @@ export function compressWhole(coding: Coding, body: Buffer): Buffer {
   return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: brotliParams });
 }
 
-/** A fifth smaller than nginx's gzip in twice its time. Quality 10 saves another tenth, and takes 25 times as long. */
-const assetParams = { [constants.BROTLI_PARAM_QUALITY]: 6, [constants.BROTLI_PARAM_LGWIN]: 20 };
+/** `well` is a fifth smaller than nginx's gzip, in twice its time. `best` saves another tenth, in fifty times its time. */
+const assetQualities = { well: 6, best: 10 };
 
 /** Brotli for a file that is kept, made in the thread pool. The result has memory of its own, of exactly its size. */
-export async function compressWell(body: Buffer): Promise<Buffer> {
-  const compressed = await promisify(brotliCompress)(body, { params: assetParams });
+export async function compressAsset(body: Buffer, quality: keyof typeof assetQualities): Promise<Buffer> {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: assetQualities[quality], [constants.BROTLI_PARAM_LGWIN]: 20 };
+  const compressed = await promisify(brotliCompress)(body, { params });
   return Buffer.alloc(compressed.length, compressed);
 }
 

@@ -36,6 +36,10 @@ export const assetBytesMax = 4 * 1024 * 1024;
 export const assetsBytesMax = 24 * 1024 * 1024;
 /** Total size of the files that are being collected, or wait to be compressed. Further ones are left to a later response. */
 export const draftsBytesMax = 2 * assetBytesMax;
+/** After so many responses, a kept file has saved twice the time that its best compression takes. */
+export const popularAssetUses = 100;
+/** A larger file never gets the best compression: that cannot be interrupted, and a balancer that stops would wait for it. */
+export const popularAssetBytesMax = 1024 * 1024;
 /** Files that have passed once, and whose checksum is remembered. */
 export const assetChecksumsMax = 4_096;
 /** Requests that may wait for a connection to one member. Further ones get a 503. */
