@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +12,7 @@ import type { TrialResult } from '../rules/operations/events.ts';
 import { ownFile, programOf } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { appVariables, withFirstPreload, withLoadersOnly } from './launch-specs.ts';
+import { spawnNode } from './running-child.ts';
 import { StartOutput } from './start-output.ts';
 
 /** A trial may read a file of which the serving process has written only half, so one failure proves nothing. */
@@ -125,7 +125,7 @@ async function runAttempt(
     waitReady,
     ...(step !== 'start' && { main: findFile('trial-compile.js') }),
   };
-  const child = spawn(process.execPath, [...flags.args, file, ...args], {
+  const child = spawnNode([...flags.args, file, ...args], {
     cwd,
     env: {
       ...variables,
