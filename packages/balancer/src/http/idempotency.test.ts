@@ -129,7 +129,7 @@ describe('a replayable request whose worker dies', () => {
   }
 
   test.each([
-    ['with a key', [], ['Idempotency-Key: k'], 'n2'],
+    ['with a key', [], ['Idempotency-Key: k'], '502'],
     ['of a declared route', ['POST /cart/*'], [], 'n2'],
     ['of another route', ['POST /cart', 'PATCH /cart/*'], [], '502'],
   ])('decides on a retry of a POST %s without a session', async (_, replayable, lines, last) => {
