@@ -8,6 +8,7 @@ import {
   temporaryFolder,
 } from '../../support/cluster.ts';
 import { type CommandResult, runLimpet } from '../../support/command.ts';
+import { hangMs } from '../../support/wait-until.ts';
 
 /** A project whose `app.cjs` has this text, and finds the repository's packages. */
 export function folderWith(app: string): string {
@@ -28,4 +29,4 @@ export const startByDefault = (folder: string, options: SpawnedClusterOptions = 
   });
 
 export const command = ({ folder }: SpawnedCluster, ...words: string[]): Promise<CommandResult> =>
-  runLimpet(words, { folder });
+  runLimpet(words, { folder, timeoutMs: 3 * hangMs });

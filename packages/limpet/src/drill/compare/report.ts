@@ -1,5 +1,5 @@
 import { formatMarkdownTable, formatTable } from '../../command/terminal/layout.ts';
-import { formatWhole as whole } from '../../command/terminal/units.ts';
+import { count, formatWhole as whole } from '../../command/terminal/units.ts';
 import { drawPanels } from './chart.ts';
 import type { ComparePlan, CompareRow } from './run.ts';
 import type { Machine } from './usage.ts';
@@ -105,7 +105,7 @@ ${notes.join('')}${notes.length > 0 ? '\n' : ''}![Processor time per request, an
 
 ${measured.map(({ name, means }) => `- **${name}**: ${means}.`).join('\n')}
 
-Each row was started, loaded and ended by itself, one after the other, with ${plan.nodes} nodes. ${plan.sessions} users sign in and click: of five clicks
+Each row was started, loaded and ended by itself, one after the other, with ${count(plan.nodes, 'node')}. ${plan.sessions} users sign in and click: of five clicks
 one writes to the session, the others look at a page whose data is in the session or else ${plan.dataMs} ms away, in a data layer that is played by a delay.
 ${plan.connections} connections send one request after the other, so a faster setup gets more requests.
 
@@ -154,7 +154,7 @@ export function drawReport(report: CompareReport): string {
   return drawPanels('What each way to keep sessions costs, and what it loses', [
     { title: `Processor time per request${when}`, kinds: [nodes, balancer, store, supervisor], bars: costs },
     {
-      title: `Sessions lost while ${plan.kills} nodes were killed, of ${plan.sessions} at a time`,
+      title: `Sessions lost in ${count(plan.kills, 'kill')}, of ${plan.sessions} at a time`,
       kinds: [lost],
       bars: losses,
     },

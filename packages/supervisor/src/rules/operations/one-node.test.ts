@@ -90,6 +90,13 @@ describe('a worker that is not ready in time, without --ready-timeout', () => {
     ]);
   });
 
+  test('gets its signal at a restart of its node, and not at one of all nodes, which a reload may cause', () => {
+    const cluster = deploy();
+    overrun(cluster, 'n3');
+    expect(kindsOf(cluster.step(restart))).toEqual([]);
+    expect(kindsOf(cluster.step({ ...restart, node: 'n3' }))).toEqual(['stop']);
+  });
+
   test('is ended if --ready-path shows another fault', () => {
     expect(kindsOf(overrun(deploy(), 'n3', 500))).toEqual(['signal']);
   });
