@@ -137,6 +137,7 @@ describe('an app that reaches past the methods of its store', () => {
         app.get('/ban', ban);
         app.get('/ban-later', (req, res) => setTimeout(ban, 0, req, res));
         app.get('/log', ({ sessionStore: store }, res) => {
+          console.log(store.sessions);
           for (const name in store) store[name];
           for (const name of Reflect.ownKeys(store)) store[name];
           res.send(JSON.stringify(store) + require('node:util').inspect(store, { showHidden: true, getters: true }));
