@@ -260,6 +260,14 @@ describe('a request whose code has thrown, on a route that is answered', () => {
     ]);
   });
 
+  test('is cleared by one response, which shows that it does not always crash', () => {
+    const suspects = new CrashSuspects();
+    suspects.recordThrow('ann /bug', ['n1.1'], 0);
+    suspects.served(bug, null, 'ann /bug');
+    suspects.recordThrow('ann /bug', ['n1.2'], 0);
+    expect(kindOf(suspects, 'ann /bug')).toBe('free');
+  });
+
   test('is served again after a probe that succeeds, and is forgotten in time', () => {
     const suspects = new CrashSuspects();
     suspects.recordThrow('ann /bug', ['n1.1', 'n1.2'], 0);

@@ -23,6 +23,7 @@ const readers = [
   'opendir',
   'stat',
   'lstat',
+  'statfs',
   'access',
   'exists',
   'realpath',

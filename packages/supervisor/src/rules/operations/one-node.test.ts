@@ -53,6 +53,14 @@ describe('a restart of the only node', () => {
     expect(kindsOf(start(2).step(restart))).toEqual([]);
   });
 
+  test('kills a worker that --watch has told to end when it has been blocked for the kill timeout', () => {
+    const { state, step } = start(1);
+    const worker = state.slotOf('n1').worker ?? expect.unreachable();
+    step({ ...restart, needsTrial: false, drainMs: 100 });
+    step({ kind: 'term-reserved', worker, drainMs: 100, term: 2 });
+    expect(step({ kind: 'tick' })).toContainEqual({ kind: 'kill-if-hung', worker, afterMs: times.ownEndMs });
+  });
+
   test('gives a busy worker the drain time, counted from the restart', () => {
     const { machine } = start(1);
     const busy = { ...facts, isEveryNodeSuspect: () => true };
