@@ -82,6 +82,7 @@ describe('cluster', () => {
     expect(readdirSync(folder).sort()).toEqual([
       '.gitignore',
       'admin-token',
+      'adoption.json',
       'keys',
       'logs',
       'views.json',

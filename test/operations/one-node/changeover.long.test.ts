@@ -115,7 +115,9 @@ describe('a deploy that runs two processes in place of one', () => {
     const end = await use(cluster);
     await operate(cluster, 'rollback');
     expect([await end(), turnsOf(cluster)]).toEqual([{ lost: [], statuses: [200] }, ['v3', 'v2']]);
+    await operate(cluster, 'scale', '2');
     await operate(cluster, 'canary', 'start', app, '--share', '5', '--name', 'side');
+    await operate(cluster, 'scale', '1');
     expect(await operate(cluster, 'deploy')).toMatch(
       /^warning: with side running, .* first run limpet canary recall side/,
     );

@@ -39,7 +39,7 @@ describe('limpet canary promote', () => {
   });
 
   test("deploys the canary's own release, with instance 0 and with the link, and --keep-deploy keeps it", async () => {
-    const options = { app: writeShop('a'), nodes: 1, flags: ['--keep-deploy'] };
+    const options = { app: writeShop('a'), nodes: 2, flags: ['--keep-deploy'] };
     const [cluster, link, release] = [await startCluster(options), join(temporaryFolder(), 'current'), writeShop('b')];
     const point = (file: string): void => {
       rmSync(link, { force: true });
@@ -74,7 +74,7 @@ describe('limpet canary promote', () => {
   });
 
   test('refuses the main version, an unknown one, and a canary whose files have changed', async () => {
-    const [cluster, file] = [await startCluster({ app: writeShop('a'), nodes: 1 }), writeShop('b')];
+    const [cluster, file] = [await startCluster({ app: writeShop('a'), nodes: 2 }), writeShop('b')];
     await startCanary(cluster, file);
     writeShop('unproven', {}, dirname(file));
     const reasons = { v1: 'the main version already', v9: 'there is no version', v2: 'has changed since v2 started' };
