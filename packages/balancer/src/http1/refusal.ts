@@ -1,42 +1,57 @@
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ErrorCode } from '@limpet/core';
 import { lingeringClose } from '../connection/closing.ts';
-import { formatPage, renderPage } from '../http/page.ts';
+import { formatPage, renderPage, type SitePages } from '../http/page.ts';
 import { lastPipelined } from './pipelining.ts';
 
 export interface RefusalOptions {
   /** Fills the page's text. */
   readonly what?: string;
   readonly isHead?: boolean;
+  /** The request's `Accept`, if its head has been read. */
+  readonly accept?: string | undefined;
+  readonly sitePages?: SitePages | null | undefined;
   /** Seconds. */
   readonly retryAfter?: number;
 }
 
 /** Writes an error page directly to the socket, and closes it. */
 export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOptions = {}): void {
-  const { what = '', isHead = false, retryAfter } = options;
-  const page = renderPage(code, { accept: '', detail: { what, method: what }, ...(retryAfter && { retryAfter }) });
+  // Node gives nothing of a head that is too large. Its usual cause is a browser's cookies.
+  const assumed = code === 'LIMPET_HEADERS_TOO_LARGE' ? 'text/html' : '';
+  const { what = '', isHead = false, accept = assumed, ...rest } = options;
+  const page = renderPage(code, { accept, detail: { what, method: what }, ...rest });
   lingeringClose(socket, formatPage(page, isHead));
 }
 
 const broken = new WeakSet<Duplex>();
 
 /** Stops parsing the connection. After the responses to all complete requests, sends an error page and closes it. */
-export function abortConnection(socket: Duplex, code: ErrorCode, what = 'the request cannot be read'): void {
+export function abortConnection(
+  socket: Duplex,
+  code: ErrorCode,
+  options: Pick<RefusalOptions, 'what' | 'sitePages'> = {},
+): void {
   // Node repeats the error for every further chunk.
   if (broken.has(socket)) return;
   broken.add(socket);
   ignore(socket);
-  const refuse = (isHead: boolean) => refuseBytes(socket, code, { what, isHead });
+  const refuse = (request: IncomingMessage | null): void =>
+    refuseBytes(socket, code, {
+      what: 'the request cannot be read',
+      ...options,
+      ...(request && { isHead: request.method === 'HEAD', accept: request.headers.accept ?? '' }),
+    });
   const turn = lastPipelined(socket);
   if (turn === null) {
-    refuse(false);
+    refuse(null);
     return;
   }
   turn.breakOff(() => {
     // Whether the error is in this request, rather than in the bytes after it.
     const isIts = !turn.request.complete;
-    if (!isIts || !turn.response.headersSent) refuse(isIts && turn.request.method === 'HEAD');
+    if (!isIts || !turn.response.headersSent) refuse(isIts ? turn.request : null);
     // After a head that was served, the bytes of a page would be read as part of that response.
     else if (!turn.down.finishLingering()) socket.destroy();
   });

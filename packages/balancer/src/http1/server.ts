@@ -110,9 +110,10 @@ export function createHttp1Server(
       // A fault of the head counts before one of its body, also in a pipelined request that has not had its turn yet.
       const request = lastPipelined(socket)?.request;
       const { settings } = context.cluster;
+      const sitePages = settings?.sitePages;
       const head = request?.complete === false && settings ? buildRequestHead(rawHeadOf(request), settings) : null;
-      if (head?.kind === 'refused') abortConnection(socket, head.code, head.what);
-      else abortConnection(socket, code);
+      if (head?.kind === 'refused') abortConnection(socket, head.code, { what: head.what, sitePages });
+      else abortConnection(socket, code, { sitePages });
     }
   });
   server.on('upgrade', (request, socket, early) => {

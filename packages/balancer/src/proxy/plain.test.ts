@@ -231,6 +231,15 @@ describe('refusals', () => {
     expect(cluster.worker(n1).received).toHaveLength(1);
   });
 
+  test('gives a browser the same page for cookies above their limit and above that of the head', async () => {
+    cluster = new TestCluster({ nodes: 1 });
+    const port = await cluster.start();
+    for (const bytes of [62_000, 66_000, 200_000]) {
+      const response = await raw(port, get('/', ['Accept: text/html', `Cookie: a=${'a'.repeat(bytes)}`]));
+      expect(response.text, `${bytes} bytes`).toContain('<h1>Your browser sent too much data</h1>');
+    }
+  });
+
   test('serves an h2c upgrade as plain HTTP/1.1', async () => {
     cluster = new TestCluster({ nodes: 1 });
     const port = await cluster.start();
