@@ -41,6 +41,26 @@ describe('a deploy of a single node', () => {
 });
 
 describe('scale', () => {
+  test('removes a drained node before one that serves', () => {
+    const { state, step, settle } = start(3);
+    step({ kind: 'drain', node: 'n1' });
+    settle();
+    const left = [2, 1].map((count) => {
+      step({ kind: 'scale', count });
+      return state.desired.main.nodes;
+    });
+    expect(left).toEqual([['n2', 'n3'], ['n2']]);
+  });
+
+  test.each([0, 60_000])('is refused while a deploy replaces the nodes, with --keep-old %i', (keepMs) => {
+    const { state, step } = start(2);
+    step({ kind: 'deploy', version, times: { overMs: 1_000, isOverDefault: true, keepMs } });
+    expect(step({ kind: 'scale', count: 4 })).toMatchObject([
+      { error: { message: expect.stringContaining('a deploy is replacing v1') } },
+    ]);
+    expect(state.desired.main.nodes).toEqual(['n1', 'n2']);
+  });
+
   test('starts no more workers at a time than the settings allow', () => {
     const { step, ready } = start(1);
     expect(launched(step({ kind: 'scale', count: 5 }))).toEqual(['n2', 'n3']);

@@ -72,9 +72,15 @@ function releaseNode(step: OperationStep, slot: NodeSlot): void {
   if (worker.readyAt === null) dismissWorker(step, worker, 0);
 }
 
-/** `count`: the number of nodes of the main version. */
+/** Whether the version that replaces the main one has its nodes already, so that the main version's number would not last. */
+export const isMainReplaced = ({ versions: [main], rollout }: DesiredState): boolean =>
+  rollout?.from === main.name && rollout.kind !== 'stop-first';
+
+/** `count`: the number of nodes of the main version. Nodes that are drained or given up are the first to go. */
 export function scaleNodes(step: OperationStep, count: number): void {
   assertApp(step, 'scale');
+  if (isMainReplaced(step.desired.now))
+    throw badCommand(`a deploy is replacing ${step.desired.main.name} and its nodes: scale when it has ended`);
   const [main, ...others] = step.desired.now.versions;
   const all = nodesOf(step.desired.now);
   const countMax = clusterNodesMax - (all.length - main.nodes.length);
@@ -84,7 +90,10 @@ export function scaleNodes(step: OperationStep, count: number): void {
   // A stopping node of another version keeps its name until it has ended. One of this version can be reused.
   const ending = step.state.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
   const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
-  setNodes(step, { versions: [{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others] });
+  const isOut = (node: NodeId): boolean => !step.desired.wants(node) || step.state.findSlot(node)?.givenUp === true;
+  const removed = main.nodes.toSorted((a, b) => Number(isOut(a)) - Number(isOut(b))).slice(count);
+  const nodes = [...main.nodes.filter((node) => !removed.includes(node)), ...fresh];
+  setNodes(step, { versions: [{ ...main, nodes }, ...others] });
   report(step, null, 'scale', `scaling from ${main.nodes.length} to ${count} ${count === 1 ? 'node' : 'nodes'}`);
 }
 
