@@ -1,7 +1,7 @@
 import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
 import { findUpstream } from '../../command/line/flag-values.ts';
-import { describeDrain, formatPools, formatPoolVersions } from './format-pools.ts';
+import { describeDrain, formatPools, formatPoolVersions, formatVersions } from './format-pools.ts';
 
 const requests = { served: 120, errors: 2, refused: 1, broken: 0, late: 0 };
 const upstream: UpstreamStatus = {
@@ -68,7 +68,11 @@ test("prints the shares of a pool's versions, and gives the rest to the main one
     { name: 'main', share: null, upstreams: ['n1', 'n2'], users: 950, requests: 9_000, errors: 2, latencyMs },
     { name: 'v2', share: 5, upstreams: ['c1'], users: 50, requests: 0, errors: 0, latencyMs: null },
   ];
-  expect(formatPoolVersions({ ...poolOf([]), versions }).join('\n')).toBe(
+  const canary = { ...upstream, name: 'c1', version: 'v2' };
+  expect(formatPoolVersions({ ...poolOf([upstream, { ...canary, mode: 'off' }]), versions })[2]).toContain(
+    'not served',
+  );
+  expect(formatPoolVersions({ ...poolOf([upstream, canary]), versions }).join('\n')).toBe(
     `
 version    new users  upstreams  users  requests  failed  median  p99
 shop/main  95 %       n1 n2      950    9000      2       3 ms    20 ms
@@ -90,4 +94,17 @@ test('prefers a node to an upstream of the same name, which is then addressed by
   expect(findUpstream(status, 'n1')).toBeNull();
   expect(findUpstream(status, 'shop/n1')).toBe(upstream);
   expect(findUpstream({ ...status, nodes: [] }, 'n1')).toBe(upstream);
+});
+
+test.each([
+  [['n1', 'n2'], /v1 +50 % .*v2 +50 % +n2/],
+  [['n1'], /v1 +100 % .*v2 +0 % \(50 % not served\)/],
+  [['n2'], /v1 +0 % .*v2 +100 %/],
+])('gives new users only to the versions that have a node in service: %s', (ring, expected) => {
+  const figures = { sessions: 0, requests: 0, errors: 0, latencyMs: null, keptUntilMs: null };
+  const versions = [
+    { name: 'v1', share: null, nodes: ['n1'], ...figures },
+    { name: 'v2', share: 50, nodes: ['n2'], ...figures },
+  ];
+  expect(formatVersions({ versions, ring, rollout: null, exceptions: 0 }).join(' ')).toMatch(expected);
 });
