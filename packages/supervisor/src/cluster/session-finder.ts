@@ -46,7 +46,7 @@ export class SessionFinder {
     const replies = await Promise.all(
       peers.map((peer) => this.#control.ask(peer, { kind: 'heaviest', count }, searchMs)),
     );
-    const sessions = peers.flatMap(({ name: node }, at) =>
+    const reported = peers.flatMap(({ name: node }, at) =>
       (replies[at]?.sessions ?? []).map(({ id, ...rest }) => ({
         hash: shortHash(id),
         node,
@@ -54,6 +54,8 @@ export class SessionFinder {
         ...(withIds && { id }),
       })),
     );
+    // Several workers report a session while it moves, and before the first view.
+    const sessions = [...new Map(reported.map((session) => [session.hash, session])).values()];
     const silent = peers.filter((_, at) => replies[at] === null).map(({ name }) => name);
     return { sessions: sessions.sort((a, b) => b.bytes - a.bytes).slice(0, count), silent };
   }

@@ -151,7 +151,7 @@ export class HealthMonitor {
   /** What follows for users and the operator if no node is left to serve; otherwise empty. */
   #describeOutage(node: NodeId): string {
     if (!this.isEveryNodeSuspect) return '';
-    return `. No other node serves, so health checks get 503. limpet restart ${node} replaces it`;
+    return `. Nothing is served, so health checks get 503. limpet restart ${node} replaces it`;
   }
 
   /** Sends a balancer the suspect members. It learns of deaths from the view. */
@@ -232,6 +232,6 @@ const guards: { readonly [guard in KillGuard]: string } = {
   snapshot: 'it writes a heap snapshot',
   machine: 'several nodes were silent at once, so the machine is slow',
   another: 'another node is being killed',
-  last: 'there is no other node',
+  last: 'it is the only node',
   custody: 'its sessions have no buddy and would end with it',
 };

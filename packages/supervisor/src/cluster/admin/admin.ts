@@ -59,7 +59,7 @@ export class Admin {
   }
 
   close(): Promise<void> {
-    this.#events.close();
+    this.#events.end();
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
       this.#server.closeAllConnections();

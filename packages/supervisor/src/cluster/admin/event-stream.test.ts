@@ -108,3 +108,13 @@ test('refuses the 51st client with the reason', async () => {
   const { code, body } = await port.ask('/api/events');
   expect([code, JSON.parse(body).code]).toEqual([503, 'LIMPET_ADMIN_BUSY']);
 });
+
+test('sends a last snapshot when the port closes', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const port = await new AdminPort().open();
+  const { events, closed } = await watch(port);
+  await port.close();
+  await closed;
+  expect(events.map(({ event }) => event)).toEqual(['snapshot', 'snapshot']);
+});

@@ -60,10 +60,19 @@ export class EventStream {
   }
 
   #remove(client: StreamClient): void {
-    if (this.#clients.delete(client) && this.#clients.size === 0) this.close();
+    if (this.#clients.delete(client) && this.#clients.size === 0) this.#rest();
   }
 
-  close(): void {
+  /** Sends a last snapshot, from which clients learn of a stop that was over before the next regular one. */
+  end(): void {
+    this.#sendSnapshots();
+    // Unlike write(), end() flushes before the caller closes the connection.
+    for (const { res } of this.#clients) res.end();
+    this.#clients.clear();
+    this.#rest();
+  }
+
+  #rest(): void {
     this.#unwatch();
     if (this.#timer !== null) clearInterval(this.#timer);
     if (this.#soon !== null) clearTimeout(this.#soon);
@@ -72,6 +81,7 @@ export class EventStream {
   }
 
   #sendSnapshots(): void {
+    if (this.#soon !== null) clearTimeout(this.#soon);
     this.#soon = null;
     const frames: { [audience in Audience]?: string } = {};
     const frameFor = (audience: Audience): string => (frames[audience] ??= snapshotFrame(this.#snapshot(audience)));
