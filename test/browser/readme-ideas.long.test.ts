@@ -160,7 +160,8 @@ test('bloat: the session grows, is named with its attribute, is whole after a re
   await expectTidy(dashboard, 'bloat-dashboard');
 
   await press(page, 'Grow it');
-  await expectText(page, '[role=alert]', /refused.*may have 1,?048,?576 bytes .* "ballast".*Your session is whole/s);
+  await expectText(page, '[role=alert]', /would exceed 1 MiB.*nothing was added.*Shrink it.*Your session is whole/s);
+  expect((await page.reload())?.status()).toBe(200);
   await expectTidy(page, 'bloat-page');
   await page.goto(cluster.url);
   await expectText(page, '[data-size]', /^7\d\d\.\d KiB$/);
@@ -235,9 +236,11 @@ test('no state: any node serves, the page shows the size of the cookie, and the 
     `Any node can serve you: your session is in an encrypted cookie of ${size} bytes.`,
   );
   const panel = await textOf(page, '.cluster');
-  const servers = new Set<string>();
-  await waitUntil(async () => servers.add(await textOf(page, '[data-fact=node]')).size > 1, { what: 'another node' });
+  const readPoll = async (): Promise<string> => (await (await page.waitForResponse('**/api/me')).json()).node;
+  const named = /Kill (n\d)/.exec(panel)?.[1];
+  await waitUntil(async () => (await readPoll()) !== named, { what: 'another node' });
   expect([await textOf(page, '.cluster'), await page.locator('#banner').isHidden()]).toEqual([panel, true]);
+  expect(await textOf(page, '[data-fact=node]')).toBe(`answered by ${named}`);
 
   for (let presses = 0; presses < 3; presses += 1) {
     const node = await pressKill(page, cluster);

@@ -167,3 +167,57 @@ test('counts in the session, and survives a garbled body', async () => {
   expect(garbled.status).toBe(400);
   expect((await ask('POST', '/sign-in', { account: '' })).status).toBe(400);
 });
+
+async function signedIn(account: string): Promise<ReturnType<typeof browser>> {
+  const user = browser();
+  expect((await user.ask('POST', '/sign-in', { account })).status, account).toBe(303);
+  return user;
+}
+
+test('counts all transfers, and says how many the list leaves out', async () => {
+  const { ask } = await signedIn('harbour');
+  for (let key = 0; key < 8; key += 1) await ask('POST', '/transfer', { key, payee: 'Coast Tram', amount: '1' });
+  expect((await ask('GET', '/transactions')).text).toMatch(/3 earlier transfers are left out.*10 of 3,008/s);
+});
+
+test.each(['/transfer', '/preferences'])(
+  'refuses the form of %s after a change of the user, and says why',
+  async (path) => {
+    const { ask, json } = await signedIn('ann');
+    const account = /name="account" value="([^"]+)"/.exec((await ask('GET', path)).text)?.[1];
+    const form = { account, key: 'one', payee: 'Coast Tram', amount: '2', theme: 'dark' };
+    await ask('POST', '/sign-in', { account: 'bob' });
+    expect((await ask('POST', path, form)).text).toContain('opened as ann, and you are now signed in as bob');
+    expect((await json('GET', '/api/transactions')).data.transfers).toEqual([]);
+    expect((await json('GET', '/api/preferences')).data.preferences).toMatchObject({ theme: 'auto' });
+    await ask('POST', '/sign-out');
+    expect((await ask('POST', path, form)).text).toMatch(/Not (sent|kept): you are signed out/);
+  },
+);
+
+test('keeps what was typed into a refused transfer, as text', async () => {
+  const { ask } = await signedIn('harbour');
+  const { text } = await ask('POST', '/transfer', { key: 'one', payee: '"><b>', amount: '1,234' });
+  expect(text).toMatch(/thousands or decimals.*value="&quot;&gt;&lt;b&gt;".*value="1,234"/s);
+});
+
+test('accepts names with joiners, but none that is invisible or has a control character', async () => {
+  for (const account of ['علی\u200cرضا', '👩\u200d💻']) await signedIn(account);
+  for (const account of ['\u200c', 'a\u0007b'])
+    expect((await browser().ask('POST', '/sign-in', { account })).text).toContain('no control character');
+});
+
+test("leads back to a button's page, but never to another site", async () => {
+  const { ask } = await signedIn('harbour');
+  const targetOf = async (path: string, body: object) => (await ask('POST', path, body)).headers.get('location') ?? '';
+  expect(await targetOf('/shrink', { back: '/balance' })).toBe('/balance');
+  expect(await targetOf('/shrink', { back: '//elsewhere.example' })).toBe('/overview');
+  expect((await ask('GET', await targetOf('/preferences', {}))).text).toContain('Your preferences are kept.');
+  expect((await ask('GET', '/grow')).status).toBe(303);
+});
+
+test('names the cause of a 400 and of a 413', async () => {
+  const { ask } = browser();
+  expect((await ask('GET', '/killed/%E0')).text).toContain('cannot be read (Failed to decode');
+  expect((await ask('POST', '/sign-in', { account: 'a'.repeat(20_000) })).text).toContain('more than 16 KiB');
+});

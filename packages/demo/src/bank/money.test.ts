@@ -14,5 +14,16 @@ test('formats cents with groups and two decimals', () => {
 
 test('parses only a positive amount with at most two decimals', () => {
   expect(['12', '12.5', ' 12,50 ', '1000000'].map(parseCents)).toEqual([1_200, 1_250, 1_250, 100_000_000]);
-  expect(['', '0', '-1', '1.234', '1e3', '1000000.01', 'NaN', '12.'].map(parseCents)).toEqual(Array(8).fill(null));
+  for (const text of ['', '0', '-1', '0.234', '1e3', '1000000.01', 'NaN', '12.', '1,23,4', '1,234,50'])
+    expect(parseCents(text), text).toMatch(/^an amount .* is needed/);
+});
+
+test('parses what it formats, in either style', () => {
+  for (const style of ['point', 'comma'] as const)
+    for (const cents of [5, 123_450, 100_000_000]) expect(parseCents(formatCents(cents, style))).toBe(cents);
+  expect(parseCents('1,000,000')).toBe(100_000_000);
+});
+
+test.each(['1,234', '1.234'])('says why %s is ambiguous', (text) => {
+  expect(parseCents(text)).toBe(`${text} could have thousands or decimals, so write 1234 or use two decimals`);
 });

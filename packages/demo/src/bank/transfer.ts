@@ -9,12 +9,20 @@ export function formatCents(cents: number, style: AmountStyle = 'point'): string
   return `${cents < 0 ? '-' : ''}${whole}${decimal}${digits.slice(-2)}`;
 }
 
-/** The cents spelled by `12`, `12.5`, `12.50` or `12,50`; null for anything else, for zero and above a million. */
-export function parseCents(text: string): number | null {
-  const match = /^([0-9]{1,7})(?:[.,]([0-9]{1,2}))?$/.exec(text.trim());
-  if (!match) return null;
-  const cents = Number(match[1]) * 100 + Number((match[2] ?? '').padEnd(2, '0'));
-  return cents > 0 && cents <= 100_000_000 ? cents : null;
+const centsMax = 100_000_000;
+
+/** Reads `12`, `12.5`, `12,50`, and what `formatCents` prints in either style. Returns the cents, or why the amount is refused. */
+export function parseCents(typed: string): number | string {
+  const text = typed.trim();
+  if (/^[1-9]\d{0,2}[.,]\d{3}$/.test(text))
+    return `${text} could have thousands or decimals, so write ${text.replace(/[.,]/, '')} or use two decimals`;
+  const match =
+    /^(\d+|[1-9]\d{0,2}(?:,\d{3})+)(?:\.(\d{1,2}))?$/.exec(text) ??
+    /^(\d+|[1-9]\d{0,2}(?:\.\d{3})+)(?:,(\d{1,2}))?$/.exec(text);
+  if (match === null) return 'an amount like 12.50 is needed, with two decimals at most';
+  const [, whole = '', decimals = ''] = match;
+  const cents = Number(whole.replace(/[.,]/g, '') + decimals.padEnd(2, '0'));
+  return cents > 0 && cents <= centsMax ? cents : `an amount from 0.01 to ${formatCents(centsMax)} is needed`;
 }
 
 /** One transfer made in this session. */
@@ -31,6 +39,8 @@ export interface Transfer {
 /** What has been transferred since signing in. */
 export interface TransferHistory {
   readonly sentCents: number;
+  /** How many older transfers the list has dropped. */
+  readonly dropped?: number;
   /** Newest first, at most `transfersMax`; a key is remembered as long as its transfer. */
   readonly transfers: readonly Transfer[];
 }
@@ -69,6 +79,7 @@ export function decideTransfer(
     transfer,
     purse: {
       sentCents: purse.sentCents + request.cents,
+      ...(purse.transfers.length >= transfersMax && { dropped: (purse.dropped ?? 0) + 1 }),
       transfers: [transfer, ...purse.transfers].slice(0, transfersMax),
     },
   };

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory } from '../bank/transfer.ts';
-import { readAccount, readPreferences, transfer } from './input.ts';
+import { accountRule, readAccount, readPreferences, transfer } from './input.ts';
 import { resetPageCount } from './page-count.ts';
 import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
@@ -42,7 +42,7 @@ export function apiRoutes(ledger: Ledger): Router {
   routes.post('/sign-in', async (req, res) => {
     const account = readAccount(req);
     if (account === null) {
-      res.status(400).json({ error: 'an account name of 1 to 40 characters is needed' });
+      res.status(400).json({ error: `an account ${accountRule}` });
       return;
     }
     const session = await startSession(req);

@@ -8,6 +8,8 @@ interface ClusterSettings {
   /** The address on which the site listens. */
   readonly host: string | undefined;
   readonly store: ShownStore;
+  /** The value of `--session-bytes`. */
+  readonly sessionBytes: number;
   readonly adminUrl: string;
   readonly adminToken: string;
 }
@@ -24,9 +26,10 @@ export function clusterSettings(): ClusterSettings | null {
 function readSettings(folder: string): ClusterSettings | null {
   try {
     const read = (name: string): string => readFileSync(join(folder, name), 'utf8');
-    const [{ adminUrl }, { host, store }] = [JSON.parse(read('cluster.json')), JSON.parse(read('options.json'))];
+    const { adminUrl } = JSON.parse(read('cluster.json'));
+    const { host, store, sessionBytes } = JSON.parse(read('options.json'));
     if (typeof adminUrl !== 'string') return null;
-    return { host, store: storeOf(store), adminUrl, adminToken: read('admin-token').trim() };
+    return { host, store: storeOf(store), sessionBytes, adminUrl, adminToken: read('admin-token').trim() };
   } catch {
     return null;
   }

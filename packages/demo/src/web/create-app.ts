@@ -11,8 +11,9 @@ import { session } from 'limpet';
 import { type Ledger, openLedger } from '../bank/ledger.ts';
 import { apiRoutes, counterRoutes } from './api-routes.ts';
 import { killRoutes } from './kill-routes.ts';
-import { html, openPage } from './layout.ts';
+import { openPage } from './layout.ts';
 import { pageRoutes } from './page-routes.ts';
+import { failurePage } from './pages.ts';
 import { startClock } from './response-meta.ts';
 
 const contentPolicy = [
@@ -51,32 +52,39 @@ export function refuseOtherOrigins(req: Request, res: Response, next: NextFuncti
       ? site !== 'same-origin' && site !== 'none'
       : origin !== undefined && hostOf(origin) !== req.host;
   if (safeMethods.has(req.method) || !foreign) next();
-  else res.status(403).json({ error: 'this request came from a page of another origin' });
+  else sendFailure(req, res, 403, 'this request came from a page of another origin');
+}
+
+function sendFailure(req: Request, res: Response, status: number, cause: string): void {
+  const title = status === 404 ? 'Not found' : 'That did not work';
+  res.status(status);
+  if (req.path.startsWith('/api/')) res.json({ error: cause });
+  else res.send(openPage(title, failurePage(title, `The reason: ${cause}.`)));
 }
 
 const hostOf = (origin: string): string | null => (URL.canParse(origin) ? new URL(origin).host : null);
 
 const assets = fileURLToPath(new URL('../../public/', import.meta.url));
 
-const notFound: RequestHandler = (req, res) => {
-  res.status(404);
-  if (req.path.startsWith('/api/')) res.json({ error: 'no such thing' });
-  else res.send(openPage('Not found', html`<h1>Not found</h1><p><a href="/">To the start</a></p>`));
-};
+const bodyKiBMax = 16;
+
+const notFound: RequestHandler = (req, res) => sendFailure(req, res, 404, 'there is nothing at this address');
 
 const statusOf = (error: unknown): number => {
   const status: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, 'status') : undefined;
   return typeof status === 'number' && status >= 400 && status < 600 ? status : 500;
 };
 
-/** Logs the cause of an error and keeps it out of the response. */
+/** Tells a client what is wrong with its request. The cause of the app's own failure goes only to the log. */
 const failed: ErrorRequestHandler = (error, req, res, next) => {
   if (res.headersSent) return next(error);
   const status = statusOf(error);
-  if (status >= 500) console.error(error);
-  res.status(status);
-  if (req.path.startsWith('/api/')) res.json({ error: status < 500 ? 'not understood' : 'something failed' });
-  else res.send(openPage('Failed', html`<h1>That did not work</h1><p><a href="/">To the start</a></p>`));
+  if (status >= 500) {
+    console.error(error);
+    sendFailure(req, res, status, 'something failed on our side');
+  } else if (status === 413)
+    sendFailure(req, res, status, `the request has more than ${bodyKiBMax} KiB, or too many fields`);
+  else sendFailure(req, res, status, `the request cannot be read (${error.message})`);
 };
 
 export function createApp(ledger: Ledger = openLedger()): Express {
@@ -87,7 +95,8 @@ export function createApp(ledger: Ledger = openLedger()): Express {
   app.use(startClock, setHeaders);
   app.use(express.static(assets, { index: false }));
   app.use(refuseOtherOrigins);
-  app.use(express.json({ limit: '16kb' }), express.urlencoded({ extended: false, limit: '16kb' }));
+  const limit = bodyKiBMax * 1024;
+  app.use(express.json({ limit }), express.urlencoded({ extended: false, limit }));
   app.use(session());
   app.use('/api', counterRoutes(), apiRoutes(ledger));
   app.use(killRoutes(), pageRoutes(ledger));

@@ -13,16 +13,19 @@ import { summaryOf } from './response-meta.ts';
 import { defaultPreferences, type Preferences, sessionOf } from './state.ts';
 
 /** A field of a form or a JSON body as text; `''` when it is missing or not text. */
-function field(req: Request, name: string): string {
+export function field(req: Request, name: string): string {
   const body: unknown = req.body;
   const value = typeof body === 'object' && body !== null ? (body as Record<string, unknown>)[name] : undefined;
   return typeof value === 'string' || typeof value === 'number' ? String(value).trim() : '';
 }
 
-/** The account name in the body, or null: one to forty characters, no control characters. */
+export const accountRule = `name of 1 to ${accountMax} characters is needed, with a visible one and no control character`;
+
+/** The account name in the body, or null if it breaks `accountRule`. Joiners are part of many scripts and emojis. */
 export function readAccount(req: Request): string | null {
   const account = field(req, 'account');
-  return account.length > 0 && account.length <= accountMax && !/\p{C}/u.test(account) ? account : null;
+  const isReadable = /[^\p{Cf}\s]/u.test(account) && !/[\p{Cc}\p{Cs}]/u.test(account);
+  return isReadable && account.length <= accountMax ? account : null;
 }
 
 const keyPattern = /^[\x21-\x7e]{1,64}$/;
@@ -39,7 +42,7 @@ export function readTransfer(
   const refused = (why: string) => ({ kind: 'refused', status: 400, why }) as const;
   if (!keyPattern.test(key)) return refused('an Idempotency-Key of 1 to 64 visible characters is needed');
   if (payee.length === 0 || payee.length > payeeMax) return refused(`a payee of 1 to ${payeeMax} characters is needed`);
-  if (cents === null) return refused('an amount like 12.50 is needed, at most 1,000,000');
+  if (typeof cents === 'string') return refused(cents);
   return { kind: 'request', request: { key, payee, cents } };
 }
 

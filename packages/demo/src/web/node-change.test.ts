@@ -49,3 +49,9 @@ test('shows a move only for a while', () => {
   const moved = { from: 'n2', to: 'n4', at: now, diedAt: null };
   expect([isOver(moved, now + moveShownMs), isOver(moved, now + moveShownMs + 1)]).toEqual([false, true]);
 });
+
+test('says that a node has restarted before it has read the session from Redis', () => {
+  expect(told(decideMove(seen, null, 'n2', now, now - 3_000), 'redis://127.0.0.1')).toBe(
+    'n2 died 3 s ago. It has restarted, has read your session from Redis, and serves you now.',
+  );
+});

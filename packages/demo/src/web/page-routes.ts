@@ -1,63 +1,82 @@
 import { randomUUID } from 'node:crypto';
-import { type Request, type Response, Router } from 'express';
+import { type Request, type RequestHandler, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory, type TransferHistory } from '../bank/transfer.ts';
 import { addBallast } from './ballast.ts';
-import { currentStore } from './cluster-settings.ts';
-import { readAccount, readPreferences, transfer } from './input.ts';
+import { clusterSettings, currentStore } from './cluster-settings.ts';
+import { accountRule, field, readAccount, readPreferences, transfer } from './input.ts';
 import { dashboardUrl, mayKill } from './kill-routes.ts';
 import type { Html, PageFacts } from './layout.ts';
 import { openPage, page } from './layout.ts';
 import { countPage, describePageCount, resetPageCount } from './page-count.ts';
-import { balancePage, overviewPage, preferencesPage, signInPage, transactionsPage, transferPage } from './pages.ts';
+import { pageNamed } from './page-links.ts';
+import {
+  balancePage,
+  failurePage,
+  overviewPage,
+  preferencesPage,
+  signInPage,
+  transactionsPage,
+  transferPage,
+} from './pages.ts';
 import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, type Preferences, sessionOf, startSession } from './state.ts';
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
-function factsOf(req: Request, res: Response, source: DataSource, refusal: PageFacts['refusal'] = null): PageFacts {
+function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
+  const limitBytes = 'full' in req.query ? clusterSettings()?.sessionBytes : undefined;
   const facts = {
     ...responseMetaOf(req, res, source),
     mayKill: mayKill(req),
     dashboardUrl: dashboardUrl(req),
     store: currentStore(),
-    refusal,
+    refusal: limitBytes === undefined ? null : { limitBytes, state: describePageCount(req) },
   };
   countPage(req, res);
   return facts;
 }
+
+/** Refuses a form whose user has signed out since it was opened, or has signed in as someone else. `undone` says what has not happened. */
+const requireSameAccount =
+  (undone: string): RequestHandler =>
+  (req, res, next) => {
+    const { account } = sessionOf(req);
+    const opener = field(req, 'account');
+    if (account === undefined) res.status(403).send(openPage('Sign in', signInPage(`${undone}: you are signed out.`)));
+    else if (opener === '' || opener === account) next();
+    else {
+      const cause = `The form was opened as ${opener}, and you are now signed in as ${account}.`;
+      res.status(409).send(openPage(undone, failurePage(undone, cause)));
+    }
+  };
 
 export function pageRoutes(ledger: Ledger): Router {
   const routes = Router();
   routes.use(recordMove);
 
   /** Renders a page that needs the summary. Anonymous users are redirected to the start page. */
-  async function show(
-    req: Request,
-    res: Response,
-    title: string,
-    path: string,
-    render: Render,
-    refusal: PageFacts['refusal'] = null,
-  ): Promise<void> {
+  async function show(req: Request, res: Response, title: string, path: string, render: Render): Promise<void> {
     const session = sessionOf(req);
     const { account } = session;
     if (account === undefined) return res.redirect(303, '/');
     const { summary, source } = await summaryOf(session, account, ledger);
     const preferences = session.preferences ?? defaultPreferences;
     const content = render(summary, session.purse ?? emptyTransferHistory, preferences);
-    res.send(page(title, path, account, preferences, factsOf(req, res, source, refusal), content));
+    res.send(page(title, path, account, preferences, factsOf(req, res, source), content));
   }
 
   routes.get('/', (req, res) => {
     if (sessionOf(req).account !== undefined) res.redirect(303, '/overview');
     else res.send(openPage('Sign in', signInPage(null)));
   });
+  // The address of a form's target stays in the address bar if the form has failed.
+  routes.get(['/sign-in', '/sign-out', '/grow', '/shrink', '/kill'], (_req, res) => res.redirect(303, '/'));
   routes.post('/sign-in', async (req, res) => {
     const account = readAccount(req);
     if (account === null) {
-      res.status(400).send(openPage('Sign in', signInPage('A name of 1 to 40 characters is needed.')));
+      res.status(400).send(openPage('Sign in', signInPage(`A ${accountRule}.`)));
       return;
     }
     const session = await startSession(req);
@@ -77,43 +96,41 @@ export function pageRoutes(ledger: Ledger): Router {
 
   routes.get('/transfer', (req, res) =>
     show(req, res, 'Transfer', '/transfer', (summary, purse, preferences) => {
+      const { account = '' } = sessionOf(req);
       const done = purse.transfers.find((made) => made.id === req.query.done) ?? null;
-      return transferPage({ key: randomUUID(), problem: null, done }, summary, purse, preferences);
+      return transferPage({ key: randomUUID(), account, refused: null, done }, summary, purse, preferences);
     }),
   );
-  routes.post('/transfer', async (req, res) => {
-    const { account } = sessionOf(req);
-    if (account === undefined) return res.redirect(303, '/');
+  routes.post('/transfer', requireSameAccount('Not sent'), async (req, res) => {
+    const { account = '' } = sessionOf(req);
     const result = await transfer(req, account, ledger);
     if (result.kind !== 'refused') return res.redirect(303, `/transfer?done=${result.transfer.id}`);
     res.status(result.status);
-    const form = { key: randomUUID(), problem: `Not sent: ${result.why}.`, done: null };
+    const refused = { why: result.why, payee: field(req, 'payee'), amount: field(req, 'amount') };
+    const form = { key: randomUUID(), account, refused, done: null };
     await show(req, res, 'Transfer', '/transfer', (...data) => transferPage(form, ...data));
   });
 
-  routes.post('/grow', async (req, res, next) => {
+  routes.post('/grow', requireSameAccount('Not grown'), async (req, res, next) => {
     if (currentStore().kind === 'sealed') return next();
-    const why = sessionOf(req).account === undefined ? null : await addBallast(req);
-    if (why === null) return res.redirect(303, '/overview');
-    res.status(409);
-    await show(req, res, 'Overview', '/overview', overviewPage, { why, state: describePageCount(req) });
+    const hasGrown = await addBallast(req);
+    res.redirect(303, pageNamed(field(req, 'back')) + (hasGrown ? '' : '?full'));
   });
-  routes.post('/shrink', (req, res) => {
+  routes.post('/shrink', requireSameAccount('Not shrunk'), (req, res) => {
     delete sessionOf(req).ballast;
-    res.redirect(303, '/overview');
+    res.redirect(303, pageNamed(field(req, 'back')));
   });
 
   routes.get('/preferences', (req, res) => {
     const { account, preferences = defaultPreferences } = sessionOf(req);
     if (account === undefined) return res.redirect(303, '/');
-    const facts = factsOf(req, res, 'session');
-    res.send(page('Preferences', '/preferences', account, preferences, facts, preferencesPage(preferences)));
+    const content = preferencesPage(account, preferences, 'kept' in req.query);
+    res.send(page('Preferences', '/preferences', account, preferences, factsOf(req, res, 'session'), content));
   });
-  routes.post('/preferences', (req, res) => {
+  routes.post('/preferences', requireSameAccount('Not kept'), (req, res) => {
     const session = sessionOf(req);
-    if (session.account === undefined) return res.redirect(303, '/');
     session.preferences = readPreferences(req, session.preferences);
-    res.redirect(303, '/preferences');
+    res.redirect(303, '/preferences?kept');
   });
   return routes;
 }

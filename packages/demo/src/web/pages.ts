@@ -3,7 +3,7 @@ import { ledgerDelayMs } from '../bank/ledger.ts';
 import { ledgerLines } from '../bank/ledger-lines.ts';
 import type { Transfer, TransferHistory } from '../bank/transfer.ts';
 import { formatCents, transfersMax } from '../bank/transfer.ts';
-import { type Html, html } from './layout.ts';
+import { type Html, html, outcomeNote } from './layout.ts';
 import type { Preferences } from './state.ts';
 
 export const accountMax = 40;
@@ -50,29 +50,37 @@ ${balanceNow(summary, purse, preferences)}
 
 /** The latest transactions, the transfers of this session first. */
 export function transactionsPage(summary: Summary, purse: TransferHistory, preferences: Preferences): Html {
-  const rows = [
-    ...purse.transfers.map((transfer) => ({
-      day: new Date(transfer.at).toISOString().slice(0, 10),
-      payee: transfer.payee,
-      category: 'transfer',
-      cents: -transfer.cents,
-    })),
-    ...summary.recent,
-  ].slice(0, preferences.rows);
+  const { transfers, dropped = 0 } = purse;
+  const rowOf = ({
+    day,
+    payee,
+    category,
+    cents,
+  }: Record<'day' | 'payee' | 'category', string> & { cents: number }): Html =>
+    html`<tr><td class="day">${day}</td><td class="payee">${payee}</td><td class="category">${category}</td>${amount(cents, preferences)}</tr>`;
+  const own = transfers.map(({ at, payee, cents }) =>
+    rowOf({ day: new Date(at).toISOString().slice(0, 10), payee, category: 'transfer', cents: -cents }),
+  );
+  const older = summary.recent.slice(0, Math.max(0, preferences.rows - own.length)).map(rowOf);
+  const gap = html`<tr><td colspan="4" class="note">${dropped} earlier ${dropped === 1 ? 'transfer is' : 'transfers are'} left out, because
+the session lists only the latest ${transfersMax}. The balance includes all.</td></tr>`;
+  const total = summary.entries + transfers.length + dropped;
   return html`<div class="card scroll"><table>
-<thead><tr><th scope="col">Day</th><th scope="col">To or from</th><th scope="col">Category</th><th scope="col" class="amount">Amount</th></tr></thead>
-<tbody>${rows.map(
-    (row) =>
-      html`<tr><td>${row.day}</td><td>${row.payee}</td><td>${row.category}</td>${amount(row.cents, preferences)}</tr>`,
-  )}</tbody>
+<thead><tr><th scope="col">Day</th><th scope="col">To or from</th><th scope="col" class="category">Category</th><th scope="col" class="amount">Amount</th></tr></thead>
+<tbody>${own}${dropped === 0 ? null : gap}${older}</tbody>
 </table></div>
-<p class="note">The latest ${rows.length} of ${(summary.entries + purse.transfers.length).toLocaleString('en')}.</p>`;
+<p class="note">${own.length + older.length} of ${total.toLocaleString('en')} transactions, the latest first.</p>`;
 }
+
+/** Names the account for which a form was opened, because another tab may sign in as someone else meanwhile. */
+const accountField = (account: string): Html => html`<input type="hidden" name="account" value="${account}">`;
 
 export interface TransferForm {
   /** Idempotency key of the form, so that submitting it twice moves the money once. */
   readonly key: string;
-  readonly problem: string | null;
+  readonly account: string;
+  /** Why the last transfer was not sent, and what the user had typed. */
+  readonly refused: { readonly why: string; readonly payee: string; readonly amount: string } | null;
   readonly done: Transfer | null;
 }
 
@@ -86,15 +94,15 @@ export const transferPage = (
 ${
   form.done === null
     ? null
-    : html`<p class="done" role="status">${formatCents(form.done.cents, preferences.amounts)} sent to ${form.done.payee}.</p>`
+    : outcomeNote('done', `${formatCents(form.done.cents, preferences.amounts)} sent to ${form.done.payee}.`)
 }
-${form.problem === null ? null : html`<p class="problem" role="alert">${form.problem}</p>`}
+${form.refused === null ? null : outcomeNote('problem', `Not sent: ${form.refused.why}.`)}
 <form method="post" action="/transfer" class="card">
-<input type="hidden" name="key" value="${form.key}">
+<input type="hidden" name="key" value="${form.key}">${accountField(form.account)}
 <label for="payee">To</label>
-<input id="payee" name="payee" required maxlength="${payeeMax}" autocomplete="off">
+<input id="payee" name="payee" value="${form.refused?.payee ?? null}" required maxlength="${payeeMax}" autocomplete="off">
 <label for="amount">Amount</label>
-<input id="amount" name="amount" required inputmode="decimal" placeholder="12.50" autocomplete="off">
+<input id="amount" name="amount" value="${form.refused?.amount ?? null}" required inputmode="decimal" placeholder="12.50" autocomplete="off">
 <button>Transfer</button>
 </form>
 <p class="note">The form carries an idempotency key: sending it twice moves the money once. The session keeps the latest
@@ -104,8 +112,11 @@ const choice = (name: string, value: string, chosen: string, label: string): Htm
 type="radio" name="${name}" value="${value}"${value === chosen ? html` checked` : null}> ${label}</label>`;
 
 export const preferencesPage = (
+  account: string,
   preferences: Preferences,
-): Html => html`<form method="post" action="/preferences" class="card">
+  isKept: boolean,
+): Html => html`${isKept ? outcomeNote('done', 'Your preferences are kept.') : null}
+<form method="post" action="/preferences" class="card">${accountField(account)}
 <fieldset><legend>Colours</legend>${choice('theme', 'auto', preferences.theme, 'as the system')}
 ${choice('theme', 'light', preferences.theme, 'light')}${choice('theme', 'dark', preferences.theme, 'dark')}</fieldset>
 <fieldset><legend>Amounts</legend>${choice('amounts', 'point', preferences.amounts, '1,234.50')}
@@ -115,3 +126,6 @@ ${choice('amounts', 'comma', preferences.amounts, '1.234,50')}</fieldset>
 )}</fieldset>
 <button>Keep</button>
 </form>`;
+
+export const failurePage = (title: string, cause: string): Html =>
+  html`<h1>${title}</h1><p class="problem" role="alert">${cause}</p><p><a href="/">To the start</a></p>`;

@@ -98,8 +98,10 @@ export function formatMove(moved: NodeChange, now: number, store: ShownStore): s
   if (moved.diedAt === null) return `You have moved from ${moved.from} to ${moved.to}.`;
   const died = `${moved.from} died ${formatAgo(now - moved.diedAt)} ago`;
   if (store.kind === 'sealed') return `${died}. It held nothing of yours: your session is in your cookie.`;
-  if (store.kind === 'repository')
-    return `${died}. ${moved.to} has read your session from ${store.name}, and serves you now.`;
+  if (store.kind === 'repository') {
+    const reader = moved.from === moved.to ? 'It has restarted,' : moved.to;
+    return `${died}. ${reader} has read your session from ${store.name}, and serves you now.`;
+  }
   if (moved.from !== moved.to) return `${died}. Its buddy ${moved.to} serves you now.`;
   return moved.buddy === undefined
     ? `${died}, and was back before your next request.`
