@@ -313,12 +313,12 @@ test('an open tab keeps its token over a restart, and does not send it to anothe
   await first.stop();
   await page.locator('.lost').waitFor();
   const again = await startCluster({ ...options, folder: first.folder });
-  await page.getByText('Shows up to 500 lines').waitFor();
+  await page.locator('.lost').waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: 'Sign out' }).waitFor();
+  expect(await page.getByRole('dialog').count()).toBe(0);
   await again.stop();
 
   const other = await startCluster(options);
-  await page.getByText('so they need the token').waitFor();
-  await press(page, 'Close');
   await page.getByRole('alert').getByText('limpet dashboard').waitFor();
   await page.goto((await operate(other, 'dashboard')).trim());
   await page.getByRole('button', { name: 'Sign out' }).waitFor();
@@ -341,7 +341,7 @@ test('says that the cluster has stopped and how old the figures are, and has had
   expect(troubles).toEqual([]);
   const page = await openPage({ viewport: phone });
   await cluster.stop();
-  const alert = page.getByRole('alert').filter({ hasText: 'No connection to the cluster' });
+  const alert = page.getByRole('alert').filter({ hasText: 'The cluster has stopped' });
   await alert.waitFor();
   await waitUntil(async () => /[1-9]\d* seconds? ago/.test((await alert.textContent()) ?? ''), { what: 'the age' });
   await page.close();

@@ -54,7 +54,6 @@ export function busySnapshot(count: number): Snapshot {
     ...snapshot,
     status: {
       ...snapshot.status,
-      balancers: [{ id: 'b1', pid: 2, incarnation: 1, health: 'alive' }],
       versions: [
         versionOf('v1', ids.slice(0, -1)),
         versionOf('v2', ids.slice(-1), { share: 5, requests: 1_000, errors: 25 }),

@@ -1,6 +1,6 @@
 import type { Snapshot } from '@limpet/supervisor';
 import { Fragment } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { ActionDialog } from './actions/action-dialog.tsx';
 import type { ActionHandler, PendingAction } from './actions/preview.ts';
 import { nodesHoldSessions } from './actions/preview.ts';
@@ -30,6 +30,10 @@ export function Page({ live }: { live: LiveState }) {
   const { snapshot, link } = live;
   // The log dialog sends the token with each poll, and after a lost connection another cluster may have the port.
   const isDialogOpen = asked !== null && (asked.kind !== 'logs' || link === 'live');
+  useEffect(() => {
+    setRefusal(null);
+    setAsked((now) => (now?.kind === 'logs' ? null : now));
+  }, [link]);
   const sent = (action: PendingAction, why: string | null = null): void => {
     setRefusal(why);
     // Refusals and the map are at the top; a pool shows the effect in its own table.
@@ -48,12 +52,17 @@ export function Page({ live }: { live: LiveState }) {
   return (
     <>
       <Masthead live={live} theme={theme} turnTheme={turnTheme} signIn={() => operate({ kind: 'sign-in' })} />
-      {link === 'lost' && snapshot !== null && <LostLink at={snapshot.at} />}
+      {link === 'lost' && snapshot !== null && (
+        <LostLink at={snapshot.at} hasStopped={snapshot.status.stopping === true} />
+      )}
       <main class={link === 'lost' ? 'old' : undefined}>
         {snapshot !== null && wasTokenRefused() && <RefusedToken runDir={snapshot.status.runDir} />}
         {refusal !== null && (
           <p class="card warning refusal" role="alert">
-            {refusal}
+            {refusal}{' '}
+            <button type="button" class="quiet" onClick={() => setRefusal(null)}>
+              Dismiss
+            </button>
           </p>
         )}
         {snapshot === null ? (
@@ -91,10 +100,6 @@ function Cluster({
   const [name, setName] = useState<string | null>(null);
   const { status } = snapshot;
   const followed = useFollowed(name, `${status.view?.term}.${status.view?.number}`);
-  const followSession = (wanted: string | null): void => {
-    setName(wanted);
-    if (wanted !== null) scrollToTop();
-  };
   const charts = <Charts points={live.points} current={snapshot.total} happenings={live.happenings} theme={theme} />;
   const timeline = <Timeline happenings={live.happenings} />;
   const pools = status.pools.map((pool) => (
@@ -113,13 +118,13 @@ function Cluster({
     );
   return (
     <>
-      {status.nodes.every(({ health }) => health === 'dead' || health === 'starting') && <NoNode status={status} />}
+      <NoNode status={status} />
       <div class="first">
         <MapPanel
           snapshot={snapshot}
           happenings={live.happenings}
           followed={followed?.now ?? null}
-          leave={() => followSession(null)}
+          leave={() => setName(null)}
           operate={operate}
         />
         <div class="aside">
@@ -134,7 +139,7 @@ function Cluster({
       {pools}
       <div class="last">
         <HeadroomPanel headroom={snapshot.headroom} />
-        {nodesHoldSessions(status) && <SessionsPanel followed={followed} followSession={followSession} />}
+        {nodesHoldSessions(status) && <SessionsPanel followed={followed} followSession={setName} />}
       </div>
     </>
   );

@@ -5,6 +5,7 @@ import { ConfirmDialog, type DialogContext } from './confirm-dialog.tsx';
 import { LogDialog } from './log-dialog.tsx';
 import type { PendingAction } from './preview.ts';
 import {
+  nodesMax,
   previewAction,
   previewPromote,
   previewRecall,
@@ -14,7 +15,6 @@ import {
   signInPreview,
 } from './preview.ts';
 
-const nodesMax = 256;
 const minuteMs = 60_000;
 const drainChoicesMs = [0, 5, 30, 120, 1_440].map((minutes) => minutes * minuteMs);
 const downChoicesMs = [0, 10_000, 30_000, 2 * minuteMs];
@@ -45,7 +45,8 @@ export function ActionDialog({
   ...context
 }: DialogContext & { asked: PendingAction; snapshot: Snapshot }) {
   const { status } = snapshot;
-  const [nodes, setNodes] = useState((status.versions[0] ?? status).nodes.length);
+  const [present] = useState((status.versions[0] ?? status).nodes.length);
+  const [nodes, setNodes] = useState(present);
   const [withinMs, setWithinMs] = useState(30 * minuteMs);
   const [downMs, setDownMs] = useState(0);
   switch (asked.kind) {
@@ -84,11 +85,10 @@ export function ActionDialog({
               type="number"
               min={1}
               max={nodesMax}
-              value={nodes}
+              defaultValue={present}
               required
-              onInput={({ currentTarget }) =>
-                setNodes(Math.max(1, Math.min(nodesMax, currentTarget.valueAsNumber || 1)))
-              }
+              onFocus={({ currentTarget }) => currentTarget.select()}
+              onInput={({ currentTarget }) => setNodes(currentTarget.valueAsNumber)}
             />
           </label>
         </ConfirmDialog>

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type ApiResult, apiGet, apiPost, dropRefusedToken, keepToken, token } from '../live/api.ts';
+import { type ApiResult, apiGet, apiPost, dropRefusedToken, keepToken, token, tokenInAddress } from '../live/api.ts';
 import type { ActionPreview } from './preview.ts';
 
 /** An action counts as accepted after this long without a refusal, because a kill responds only after the whole failover. */
@@ -83,8 +83,9 @@ export function ConfirmDialog({
 export async function signIn(form: HTMLFormElement): Promise<ApiResult<unknown>> {
   const typed = new FormData(form).get('token');
   if (typeof typed !== 'string') return { ok: true, body: null };
-  const result = await apiGet('/livez', typed.trim());
-  if (result.ok) keepToken(typed);
+  const given = tokenInAddress(typed.trim()) ?? typed.trim();
+  const result = await apiGet('/livez', given);
+  if (result.ok) keepToken(given);
   return result;
 }
 
@@ -94,8 +95,7 @@ export function TokenField({ runDir }: { runDir: string }) {
       <label for="token">Token</label>
       <input id="token" name="token" type="password" required autocomplete="off" spellcheck={false} />
       <small>
-        The token is in the file <code>{runDir}/admin-token</code>, and in the admin address that{' '}
-        <code>limpet start</code> prints.
+        Paste the address that <code>limpet dashboard</code> prints, or the token in <code>{runDir}/admin-token</code>.
       </small>
     </div>
   );

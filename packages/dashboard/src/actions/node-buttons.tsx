@@ -1,15 +1,10 @@
-import type { NodeStatus } from '@limpet/supervisor';
-import type { ActionHandler, NodeAction } from './preview.ts';
+import type { NodeStatus, Status } from '@limpet/supervisor';
+import { type ActionHandler, actionsOf } from './preview.ts';
 
-export function NodeButtons({ node, operate }: { node: NodeStatus; operate: ActionHandler }) {
-  const runs = node.health !== 'dead';
-  const actions: readonly NodeAction[] =
-    node.mode === 'drain'
-      ? ['undrain']
-      : [...(runs ? (['kill', node.paused ? 'resume' : 'pause'] as const) : []), 'restart', 'drain'];
+export function NodeButtons({ node, status, operate }: { node: NodeStatus; status: Status; operate: ActionHandler }) {
   return (
     <span class="actions">
-      {actions.map((action) => (
+      {actionsOf(node, status).map((action) => (
         <ActionButton
           key={action}
           verb={action}

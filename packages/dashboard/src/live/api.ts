@@ -2,7 +2,7 @@ import type { Refusal, Status } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
 
 /**
- * `limpet start` prints a URL with the admin token in the fragment, which browsers do not send. The page stores the token for this tab
+ * `limpet dashboard` prints a URL with the admin token in the fragment, which browsers do not send. The page stores the token for this tab
  * only, and removes it from the address bar so that it is not shared with the URL.
  */
 const key = 'limpet-token';
@@ -10,10 +10,16 @@ const key = 'limpet-token';
 const hashKey = 'limpet-token-hash';
 let isRefused = false;
 
+/** Null if the address has no token. */
+export function tokenInAddress(address: string): string | null {
+  const found = /#token=([^&]+)$/.exec(address)?.[1];
+  return found === undefined ? null : new URLSearchParams(`token=${found.replaceAll('+', '%2B')}`).get('token');
+}
+
 export function consumeTokenInAddress(): void {
-  const found = /^#token=([^&]+)$/.exec(location.hash)?.[1];
-  if (found === undefined) return;
-  keepToken(new URLSearchParams(`token=${found.replaceAll('+', '%2B')}`).get('token') ?? '');
+  const found = tokenInAddress(location.hash);
+  if (found === null) return;
+  keepToken(found);
   history.replaceState(null, '', location.pathname);
 }
 

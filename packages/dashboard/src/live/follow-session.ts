@@ -57,12 +57,8 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
 }
 
 function withMove({ now, moves }: TrackedSession, next: FollowedSession): TrackedSession['moves'] {
-  const text =
-    next.primary === null
-      ? 'on no node'
-      : next.buddies.length === 0
-        ? `on ${next.primary}, no buddy`
-        : `on ${next.primary}, buddy ${listOf(next.buddies)}`;
+  const buddies = next.buddies.length === 0 ? '' : `, buddy ${listOf(next.buddies)}`;
+  const text = `on ${next.primary ?? 'no node'}${buddies}`;
   const same = now !== null && moves.at(-1)?.text === text;
   return same ? moves : [...moves, { at: Date.now(), text }].slice(-movesMax);
 }

@@ -147,6 +147,6 @@ export function needsRedraw(shown: LiveState | null, next: LiveState): boolean {
 
 function isCalm({ snapshot }: LiveState): boolean {
   if (snapshot === null) return false;
-  const { settled, moving, nodes } = snapshot.status;
-  return settled && moving === null && nodes.every(({ health }) => health === 'alive');
+  const { settled, moving, nodes, stopping } = snapshot.status;
+  return settled && !stopping && moving === null && nodes.every(({ health, paused }) => health === 'alive' && !paused);
 }

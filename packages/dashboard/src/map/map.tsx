@@ -8,7 +8,7 @@ import { type DotScale, type Geometry, layOut, scaleOf } from './geometry.ts';
 import { Badges, ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
 import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
-import { labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
+import { isSingle, labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
 
 interface MapProps {
   readonly snapshot: Snapshot;
@@ -70,12 +70,12 @@ export function ClusterMap({ snapshot, badges, chosen, choose, followed }: MapPr
         {ring !== null && <MoveAnimations moves={moves} geometry={geometry} />}
       </svg>
       <Balancers snapshot={snapshot} />
-      {ring !== null && <NodeCount nodes={status.ring.length} left={centre.x} top={centre.y} />}
+      {ring !== null && <NodeCount nodes={status.stopping ? 0 : status.ring.length} left={centre.x} top={centre.y} />}
       {status.nodes.map((node) => {
         const place = geometry.places.get(node.id);
         const state = stateOf(node, status);
         const showsCount = state === 'serving' && nodesHoldSessions(status);
-        const what = showsCount ? formatCount(node.sessions.primary) : labelOf[state];
+        const what = showsCount ? formatCount(node.sessions.primary) : labelOf(node, status);
         return (
           <button
             key={node.id}
@@ -90,7 +90,12 @@ export function ClusterMap({ snapshot, badges, chosen, choose, followed }: MapPr
               <b>{node.id}</b> <span class={state}>{what}</span>
             </span>
             {node.version !== (status.versions[0]?.name ?? node.version) && <span class="tag">{node.version}</span>}
-            {showsCount && <span class="unseen"> sessions served, buddy of {formatCount(node.sessions.buddy)}</span>}
+            {showsCount && (
+              <span class="unseen">
+                {' '}
+                sessions served{!isSingle(status) && `, buddy of ${formatCount(node.sessions.buddy)}`}
+              </span>
+            )}
           </button>
         );
       })}
@@ -106,9 +111,9 @@ function Balancers({ snapshot: { status, total } }: { snapshot: Snapshot }) {
   return (
     <ul class="balancers" aria-label="Balancers">
       <li>
-        <b>{countOf(balancers.length, 'balancer')}</b> {formatCount(total.requestsPerSecond)} requests/s
+        <b>{countOf(balancers.length, 'balancer')}</b> {countOf(total.requestsPerSecond, 'request')}/s
       </li>
-      {down.length > 0 && <li class="dead">{namesOf(down, 'balancer')} starting</li>}
+      {down.length > 0 && !status.stopping && <li class="dead">{namesOf(down, 'balancer')} starting</li>}
     </ul>
   );
 }

@@ -1,6 +1,7 @@
 import type { Status } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
 import { countOf, formatTime } from '../style/format.ts';
+import { explainOutage } from './summary.ts';
 
 /** Shown until the first snapshot arrives. */
 export function NoCluster() {
@@ -15,7 +16,7 @@ export function NoCluster() {
 }
 
 /** Warns that the connection is lost and the page is stale. */
-export function LostLink({ at }: { at: number }) {
+export function LostLink({ at, hasStopped }: { at: number; hasStopped: boolean }) {
   const [now, setNow] = useState(Date.now());
   useEffect(() => {
     const timer = setInterval(() => setNow(Date.now()), 1_000);
@@ -24,8 +25,9 @@ export function LostLink({ at }: { at: number }) {
   const seconds = Math.max(0, Math.round((now - at) / 1_000));
   return (
     <p class="lost" role="alert">
-      No connection to the cluster. The page shows its state at {formatTime(at)}, {countOf(seconds, 'second')} ago.
-      Reconnecting …
+      {hasStopped ? 'The cluster has stopped.' : 'No connection to the cluster.'} The page shows its state at{' '}
+      {formatTime(at)}, {countOf(seconds, 'second')} ago.{' '}
+      {hasStopped ? 'It reconnects when the cluster starts again.' : 'Reconnecting …'}
     </p>
   );
 }
@@ -40,15 +42,14 @@ export function RefusedToken({ runDir }: { runDir: string }) {
 }
 
 export function NoNode({ status }: { status: Status }) {
+  const outage = explainOutage(status);
+  if (outage === null) return null;
   const why = status.nodes.find(({ reason }) => reason !== null)?.reason;
-  const isComing = status.nodes.some(({ health }) => health === 'starting');
-  const over = status.nodes.every(({ givenUp, mode }) => givenUp || mode === 'drain');
   return (
     <section class="card nothing" role="alert">
-      <h2>{isComing ? 'No node is ready yet' : 'All nodes are down'}</h2>
+      <h2>No node serves</h2>
       <p>
-        Requests are not served. {over ? 'Restart or undrain a node below.' : 'The nodes are starting.'}
-        {why && ` The last reason: ${why}`}
+        {outage}.{why && ` The last reason: ${why}`}
       </p>
     </section>
   );

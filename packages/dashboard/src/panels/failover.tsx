@@ -6,6 +6,7 @@ import {
   nodesHoldSessions,
   storeNameOf,
 } from '../actions/preview.ts';
+import { isSingle } from '../map/node-state.ts';
 import { countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
 
 /** Shows the progress of the latest failover. */
@@ -19,7 +20,7 @@ export function FailoverPanel({ status, kill }: { status: Status; kill: (node: s
 }
 
 function Quiet({ status, kill }: { status: Status; kill: (node: string) => void }) {
-  const victim = losesSessions(status) ? undefined : status.ring[1];
+  const victim = losesSessions(status) || status.stopping ? undefined : status.ring[1];
   return (
     <>
       <h2 id="story">No node has died</h2>
@@ -34,14 +35,17 @@ function Quiet({ status, kill }: { status: Status; kill: (node: string) => void 
 }
 
 function describeProtection(status: Status): string {
-  if (status.appSessions === null)
-    return 'The app has shown no sessions yet. If a node dies, other nodes serve its users.';
+  if (status.appSessions === null) {
+    const next = isSingle(status) ? 'Limpet starts it again' : 'other nodes serve its users';
+    return `The app has shown no sessions yet. If a node dies, ${next}.`;
+  }
   const elsewhere = describeOwnSessions(status);
   if (elsewhere !== null) return `${elsewhere}.`;
-  if (losesSessions(status)) return 'Sessions have no buddies in this cluster. If a node dies, its sessions end.';
+  if (losesSessions(status)) return 'In this cluster, sessions end when their node dies.';
   if (!nodesHoldSessions(status)) return `${describeStore(status)} If a node dies, no session ends.`;
-  const reader =
-    status.nodes.length > 1 ? 'the other nodes read its log and serve' : 'its next process reads the log and serves';
+  const reader = isSingle(status)
+    ? 'its next process reads the log and serves'
+    : 'the other nodes read its log and serve';
   return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
 }
 
@@ -97,7 +101,7 @@ function Report({ death, status }: { death: DeathReport; status: Status }) {
           ))}
         </p>
       )}
-      {lost !== null && lost > 0 && <p class="warning">{countOf(lost, 'session')} lost: there was no buddy.</p>}
+      {lost !== null && lost > 0 && <p class="warning">{countOf(lost, 'session')} lost with the process.</p>}
       <ol class="steps" aria-live="polite">
         {steps.map(([what, ms]) => (
           <li key={what} class={ms === null ? (death.complete ? 'unknown' : 'open') : 'done'}>

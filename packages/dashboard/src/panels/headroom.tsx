@@ -18,7 +18,7 @@ export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {
     <section class="card headroom" aria-labelledby="headroom">
       <h2 id="headroom">If a node died now</h2>
       {shown === undefined || fullest === null ? (
-        <p class="soft">There is no other node that could take over.</p>
+        <p class="soft">Nothing would be served until Limpet has started a new process.</p>
       ) : (
         <>
           {fullest.cpu > fullShare ? (

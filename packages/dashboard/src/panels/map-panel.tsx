@@ -6,7 +6,7 @@ import { describeOwnSessions, describeStore, losesSessions, nodesHoldSessions } 
 import { badgesOf, type NodeBadges } from '../map/badges.ts';
 import { hasLines } from '../map/geometry.ts';
 import { ClusterMap } from '../map/map.tsx';
-import { labelOf, movesIn, stateOf } from '../map/node-state.ts';
+import { isSingle, labelOf, movesIn } from '../map/node-state.ts';
 import { countOf, formatCount, formatTime } from '../style/format.ts';
 
 interface MapPanelProps {
@@ -38,13 +38,13 @@ export function MapPanel({ snapshot, happenings, followed, leave, operate }: Map
       ) : (
         <div class="chosen-node">
           <p>
-            <b>{node.id}</b> {labelOf[stateOf(node, snapshot.status)]}
-            {hasSessions &&
-              `, primary of ${countOf(node.sessions.primary, 'session')}, buddy of ${formatCount(node.sessions.buddy)}.`}
+            <b>{node.id}</b> {labelOf(node, snapshot.status)}
+            {hasSessions && `, serves ${countOf(node.sessions.primary, 'session')}`}
+            {hasSessions && !isSingle(snapshot.status) && `, buddy of ${formatCount(node.sessions.buddy)}`}.
             {snapshot.pairs.some(({ primary }) => primary === chosen) &&
               ' The labels show about how many each node would take over.'}
           </p>
-          <NodeButtons node={node} operate={operate} />
+          <NodeButtons node={node} status={snapshot.status} operate={operate} />
         </div>
       )}
     </section>
@@ -59,12 +59,14 @@ interface LegendProps extends Pick<MapPanelProps, 'snapshot' | 'followed' | 'lea
 function Legend({ snapshot, badges, followed, leave }: LegendProps) {
   const { status, pairs } = snapshot;
   const hasBands = hasLines(status.nodes.length) && pairs.length > 0;
+  const elsewhere = describeOwnSessions(status);
   return (
     <ul class="legend">
+      {elsewhere !== null && <li>{elsewhere}, and are not shown.</li>}
       <li>
         <i class="own" /> sessions it serves
       </li>
-      {!losesSessions(status) && (
+      {!losesSessions(status) && !isSingle(status) && (
         <li>
           <i class="copy" /> sessions it would take over as buddy
         </li>

@@ -2,8 +2,8 @@ import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
 import { NodeButtons } from '../actions/node-buttons.tsx';
 import type { ActionHandler } from '../actions/preview.ts';
-import { nodesHoldSessions } from '../actions/preview.ts';
-import { labelOf, stateOf } from '../map/node-state.ts';
+import { mayScale, nodesHoldSessions } from '../actions/preview.ts';
+import { isSingle, labelOf, stateOf } from '../map/node-state.ts';
 import { formatBytes, formatCount, formatDuration, formatRate, formatShare } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells } from './figure-table.tsx';
 
@@ -23,12 +23,16 @@ export function NodeTable({ snapshot, operate }: { snapshot: Snapshot; operate: 
       <header>
         <h2 id="nodes">Nodes</h2>
         <span class="actions">
-          <button type="button" class="quiet" onClick={() => operate({ kind: 'rolling-restart' })}>
-            Rolling restart …
-          </button>
-          <button type="button" class="quiet" onClick={() => operate({ kind: 'scale' })}>
-            Scale …
-          </button>
+          {!status.stopping && (
+            <button type="button" class="quiet" onClick={() => operate({ kind: 'rolling-restart' })}>
+              {isSingle(status) ? 'Restart …' : 'Rolling restart …'}
+            </button>
+          )}
+          {mayScale(status) && (
+            <button type="button" class="quiet" onClick={() => operate({ kind: 'scale' })}>
+              Scale …
+            </button>
+          )}
         </span>
       </header>
       <FigureTable subject="Node" rows={shown.map((node) => rowOf(node, snapshot, operate))} />
@@ -68,7 +72,7 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
     name: node.id,
     state: (
       <>
-        <span class={`state ${state}`}>{labelOf[state]}</span>{' '}
+        <span class={`state ${state}`}>{labelOf(node, status)}</span>{' '}
         {status.versions.length > 1 && <span class="tag">{node.version}</span>}
       </>
     ),
@@ -90,6 +94,6 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
       ['5xx/s', formatRate(errors), errors > 0],
       ...latencyCells(figures?.latencyMs),
     ],
-    buttons: <NodeButtons node={node} operate={operate} />,
+    buttons: <NodeButtons node={node} status={status} operate={operate} />,
   };
 }

@@ -1,7 +1,7 @@
 import type { FollowedSession, HeaviestResult } from '@limpet/supervisor';
 import { acceptedToken, usePolled } from '../live/api.ts';
 import type { TrackedSession } from '../live/follow-session.ts';
-import { countOf, formatBytes, formatTime, listOf } from '../style/format.ts';
+import { countOf, formatBytes, formatTime, listOf, namesOf } from '../style/format.ts';
 
 const lookMs = 5_000;
 
@@ -27,6 +27,7 @@ export function SessionsPanel({ followed, followSession }: SessionsProps) {
 function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
   const result = usePolled<HeaviestResult>('/api/sessions?top=5', lookMs, acceptedToken);
   const heaviest = result?.ok ? result.body.sessions : [];
+  const silent = result?.ok ? result.body.silent : [];
   const most = heaviest[0]?.bytes ?? 1;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -45,6 +46,9 @@ function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
         </button>
       </form>
       {heaviest.length > 0 && <h3>The largest sessions</h3>}
+      {silent.length > 0 && (
+        <p class="warning">The sessions of {namesOf(silent, 'node')} are not listed: no response came in time.</p>
+      )}
       <ul class="bars heavy">
         {heaviest.map((session) => (
           <li key={session.hash}>

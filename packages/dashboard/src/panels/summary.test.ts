@@ -1,20 +1,25 @@
-import type { Status } from '@limpet/supervisor';
+import type { NodeStatus, Status } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { nodeOf, poolOf, snapshotOf, upstreamOf } from '../../testing/snapshots.ts';
-import { summarize } from './summary.ts';
+import { deathOf, nodeOf, poolOf, snapshotOf, upstreamOf } from '../../testing/snapshots.ts';
+import { explainOutage, summarize } from './summary.ts';
 
 const dead = nodeOf('n1', { health: 'dead', reason: 'exit 1' });
+const second = nodeOf('n2');
 
 test.each<[string, Partial<Status>, boolean, string]>([
-  ['a drained node', { nodes: [{ ...dead, mode: 'drain' }] }, false, 'Sessions survive a crash'],
+  ['a drained node', { nodes: [{ ...dead, mode: 'drain' }, second] }, false, 'Sessions survive a crash'],
   ['an app without sessions', { appSessions: null }, false, 'All nodes in service are up'],
+  ['one node without sessions', { nodes: [second], appSessions: null }, false, 'The node is up'],
+  ['a paused node', { nodes: [nodeOf('n1', { paused: true }), second] }, true, 'n1 is paused'],
+  ['a stop', { nodes: [dead], stopping: true }, true, 'The cluster is stopping'],
+  ['no balancer', { balancers: [] }, true, 'Nothing is served: no balancer is up'],
   [
     'sessions that are not kept',
     { appSessions: { keptIn: 'memory', warning: 'why' } },
     true,
     "The app's own sessions end with their node",
   ],
-  ['a rolling restart', { nodes: [dead], restarts: ['n1', 'n2'] }, false, 'Restarting n1, then 1 more node'],
+  ['a rolling restart', { nodes: [dead, second], restarts: ['n1', 'n2'] }, false, 'Restarting n1, then 1 more node'],
   ['a crashed node', { nodes: [dead, nodeOf('n2')] }, true, '1 of 2 nodes down'],
   [
     'a drained upstream is stopped',
@@ -29,5 +34,18 @@ test.each<[string, Partial<Status>, boolean, string]>([
     '1 of 2 upstreams failing',
   ],
 ])('warns in the summary only of a fault: %s', (_, changes, isProblem, text) => {
-  expect(summarize({ ...snapshotOf([nodeOf('n1')]).status, ...changes })).toEqual({ isProblem, text });
+  expect(summarize({ ...snapshotOf([nodeOf('n1'), second]).status, ...changes })).toEqual({ isProblem, text });
+});
+
+test.each<[Partial<NodeStatus>, RegExp]>([
+  [{ paused: true }, /^n1 is paused$/],
+  [{ health: 'starting', incarnation: 2 }, /^n1 is starting$/],
+  [{ health: 'dead' }, /^n1 is kept down until \d\d:/],
+  [{ health: 'dead', incarnation: 2 }, /^n1 is starting$/],
+  [{ health: 'dead', incarnation: 2, givenUp: true }, /given up/],
+])('says that nothing is served, and why, while the only node is %o', (changes, why) => {
+  const status = { ...snapshotOf([nodeOf('n1', changes)]).status, lastDeaths: [deathOf('n1', { downMs: 30_000 })] };
+  expect(summarize(status)).toEqual({ isProblem: true, text: 'Nothing is served' });
+  expect(explainOutage(status)).toMatch(why);
+  expect(explainOutage({ ...status, stopping: true })).toBeNull();
 });

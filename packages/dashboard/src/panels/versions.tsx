@@ -2,37 +2,30 @@ import type { PoolStatus, Status, VersionStatus } from '@limpet/supervisor';
 import { ActionButton } from '../actions/node-buttons.tsx';
 import type { ActionHandler } from '../actions/preview.ts';
 import { nodesHoldSessions } from '../actions/preview.ts';
-import { formatCount, formatPercent, formatTime, namesOf } from '../style/format.ts';
+import { formatCount, formatPercent, namesOf } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells, type TableCell } from './figure-table.tsx';
+import { describeShare, describeVersion, isWatched, mayRecall } from './version-state.ts';
 
 /** Compares the versions of the app during a canary or a deploy, and gives the reason of the last recall. */
 export function AppVersions({ status, operate }: { status: Status; operate: ActionHandler }) {
   const { versions, rollout, lastRecall } = status;
   if (versions.length < 2 && lastRecall === null) return null;
-  // A deploy that keeps the old version moves no users.
-  const isWatched =
-    rollout?.isWatched === true ||
-    versions.some(({ name, keptUntilMs }) => name === rollout?.from && keptUntilMs !== null);
+  const movesUsers = rollout !== null && rollout.stage === undefined && !isWatched(status);
+  const serving = versions.filter(({ nodes }) => nodes.some((node) => status.ring.includes(node)));
   const rows = versions.map((version): FigureRow => {
-    const { name, share, nodes, sessions, keptUntilMs } = version;
-    const mayRecall =
-      (share !== null || isWatched) && keptUntilMs === null && (rollout === null || rollout.to === name);
+    const { name, sessions } = version;
     // During a rollout, its progress decides where new users go.
-    const isMoving = !isWatched && (rollout?.from === name || rollout?.to === name);
+    const isMoving = movesUsers && (rollout.from === name || rollout.to === name);
     return {
       name,
-      state: (
-        <span class="state">
-          {nodes.length === 0 ? 'being removed' : `${roleOf(version, rollout)}, on ${namesOf(nodes, 'node')}`}
-        </span>
-      ),
+      state: <span class="state">{describeVersion(version, status)}</span>,
       notes: [],
       cells: [
-        ['New users', isMoving ? '–' : formatPercent(share ?? restOf(versions))],
+        ['New users', isMoving ? '–' : describeShare(version, serving)],
         ['Sessions', nodesHoldSessions(status) ? formatCount(sessions) : '–'],
         ...trafficCells(version, versions[0]),
       ],
-      buttons: mayRecall && (
+      buttons: mayRecall(version, status) && (
         <>
           {rollout === null && (
             <ActionButton verb="promote" target={name} click={() => operate({ kind: 'promote', version: name })} />
@@ -53,7 +46,7 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
         {versions.length > 1 && <span class="soft">Totals since each version started</span>}
       </header>
       {versions.length > 1 && <FigureTable subject="Version" rows={rows} />}
-      {rollout !== null && !isWatched && (
+      {movesUsers && (
         <label class="rollout">
           Users are moving from {rollout.from} to {rollout.to}: {rollout.moved} %{' '}
           <progress max={100} value={rollout.moved} />
@@ -68,17 +61,11 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
   );
 }
 
-function roleOf({ name, share, keptUntilMs }: VersionStatus, rollout: Status['rollout']): string {
-  if (keptUntilMs !== null) return `kept for open pages until ${formatTime(keptUntilMs)}`;
-  if (rollout?.from === name) return rollout.isWatched ? `kept while ${rollout.to} is watched` : 'being removed';
-  return share === null ? 'main' : 'new';
-}
-
 export function PoolVersions({ pool, operate }: { pool: PoolStatus; operate: ActionHandler }) {
   if (pool.versions.length === 0) return null;
   // A recall drains the upstreams and leaves the configured share unchanged.
   const serving = pool.versions.filter(({ name }) =>
-    pool.upstreams.some(({ version, mode }) => version === name && mode === 'serve'),
+    pool.upstreams.some(({ version, mode, health }) => version === name && mode === 'serve' && health !== 'down'),
   );
   const rows = pool.versions.map((version): FigureRow => {
     const { name, share, upstreams, users } = version;
@@ -88,7 +75,7 @@ export function PoolVersions({ pool, operate }: { pool: PoolStatus; operate: Act
       state: <span class="state">{isDrained ? 'drained' : `on ${namesOf(upstreams, 'upstream')}`}</span>,
       notes: [],
       cells: [
-        ['New users', formatPercent(serving.includes(version) ? (share ?? restOf(serving)) : 0)],
+        ['New users', describeShare(version, serving)],
         ['Users', formatCount(users)],
         ...trafficCells(version, pool.versions[0]),
       ],
@@ -113,9 +100,6 @@ export function PoolVersions({ pool, operate }: { pool: PoolStatus; operate: Act
 }
 
 type Version = Omit<VersionStatus, 'nodes' | 'sessions' | 'keptUntilMs'>;
-
-/** The main version's percentage of the new users. */
-const restOf = (versions: readonly Version[]): number => versions.reduce((rest, { share }) => rest - (share ?? 0), 100);
 
 const errorPercentOf = ({ errors, requests }: Version): number => (100 * errors) / Math.max(1, requests);
 
