@@ -79,7 +79,7 @@ describe("a session store of the app's own", () => {
   test('is named as memory if it never leaves the process, also beside a database', async () => {
     const { post, warnings } = await start({ STORE: 'map', ACCOUNTS: 'service' });
     expect(await nameOf(await post('/join/ann'))).toBe('ann');
-    await expect.poll(warnings).toEqual([expect.stringMatching(/in the memory of each worker.*without using a file/)]);
+    await expect.poll(warnings).toEqual([expect.stringMatching(/in its memory.*without using a file/)]);
   });
 
   test('is not named as memory if it only has a cache', async () => {

@@ -48,7 +48,7 @@ describe('code that cannot start', () => {
     const cluster = await startCluster({ app, nodes: 1 });
     mark(cluster, 'pending', 'halfway');
     const both = /does not start: Error: duplicate column \(at its latest start: Error: the migrations are locked\)/;
-    expect(await run(cluster, 'restart', 'n1')).toMatchObject(failure(both));
+    expect(await run(cluster, 'restart', 'n1', '--no-trial')).toMatchObject(failure(both));
   });
 });
 

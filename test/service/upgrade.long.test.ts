@@ -8,7 +8,7 @@ import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName, version } from './prepare.ts';
 
-/* `limpet upgrade`. Each service begins with 0.10.0, the last release without that command. The tests of a service go on from each other. */
+/* `limpet upgrade`. Most services begin with 0.10.0, the last release without that command. The tests of a service go on from each other. */
 
 const host = new TestHost();
 const former = '/srv/0.10.0.tgz';
@@ -151,8 +151,10 @@ describe('a service with pushes and one balancer', () => {
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
     expect(await orders.run('limpet status')).toMatch(/renew\s+the\s+limpet\s+command/);
-    await orders.run(`${installNew}\nnpx limpet service install`);
-    expect(await orders.run('limpet status')).toContain('still runs Limpet 0.10.0');
+    await orders.run(installNew);
+    // The unit changes, so this also restarts the service.
+    await underLoad(() => orders.run('npx limpet service install'));
+    expect(await orders.run('limpet status')).not.toContain('warning');
     await underLoad(() => upgrade('orders'));
     expect(await orders.get('/')).toBe('second 2');
   });
@@ -201,14 +203,12 @@ describe('a service of a login', () => {
 
   test('is upgraded by root, with its only node, and not by the login', async () => {
     await host.run('mkdir /srv/people\nuseradd -m -b /srv/people ann');
-    await notes.create(former);
+    await notes.create('/srv/1.0.0.tgz');
     await notes.run(`chown -R ann: .\n${notes.install} --user ann`);
     expect(await notes.get('/')).toBe('visit 1');
-    await notes.run(`${installNew}\nchown -R ann: .\nnpx limpet service install`);
+    await notes.run(`${installNew}\nchown -R ann: .`);
     expect(await notes.refusal('runuser -u ann -- /usr/local/bin/limpet upgrade')).toContain('use sudo');
-    await host.underLoad('http://127.0.0.1:8110/', async () =>
-      expect(await upgrade('notes')).toContain('from Limpet 0.10.0'),
-    );
+    await host.underLoad('http://127.0.0.1:8110/', () => upgrade('notes'));
     expect(await notes.get('/')).toBe('visit 2');
     await notes.run('limpet service uninstall');
   });

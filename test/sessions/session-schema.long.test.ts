@@ -53,7 +53,7 @@ describe('a version with another schema', () => {
   const ways = ['express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'nest-express', 'nest-fastify', 'next'];
 
   test('a rollback signs out the users of a newer schema under every adapter, and they can sign in again', async () => {
-    const cluster = await startCluster({ app: fileOf('../apps/sessions/all.mjs'), nodes: 1 });
+    const cluster = await startCluster({ app: fileOf('../apps/sessions/all.mjs'), nodes: 2 });
     await operate(cluster, 'canary', 'start', fileOf('../apps/sessions/all-in-schema-2.mjs'), '--share', '100');
     const users = ways.map((way) => ({ client: new Client(cluster.url), headers: { 'x-app': way } }));
     const add = { method: 'POST', path: '/add/tea' };

@@ -33,7 +33,7 @@ test('limpet compare kills twice under each of three stores, and reports no loss
   const file = join(temporaryFolder(), 'compare.md');
   const paths = ['--path', '/', '--path', '/api/counter'];
   const rows = 'no session,memory,buddy';
-  const { code, row } = await compare(rows, counterApp, ...paths, '--seconds', '80', '--report', file);
+  const { code, row } = await compare(rows, counterApp, '--nodes', '4', ...paths, '--seconds', '80', '--report', file);
   const nothingLost = { kills: 2, lostSessions: 0, lostWrites: 0, wrong: 0, unchecked: 0 };
   expect(row('buddy')).toMatchObject({ leftOut: null, killed: nothingLost });
   expect(code).toBe(0);

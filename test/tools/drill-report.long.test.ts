@@ -4,7 +4,7 @@ import { runLimpet } from '../support/command.ts';
 import { drill, noLoss } from '../support/drill.ts';
 
 test("a drill of a user's app loses nothing in four kills, and reports how many kills it has made", async () => {
-  const app = [counterApp, '--path', '/', '--path', '/api/counter'];
+  const app = [counterApp, '--nodes', '4', '--path', '/', '--path', '/api/counter'];
   const { code, report, markdown } = await drill(
     ...app,
     '--kills',
