@@ -52,7 +52,9 @@ describe('limpet canary promote', () => {
     const ownersTest = `curl -fsS $BASE_URL/ | grep '"code":"b"'`;
     await operate(cluster, 'canary', 'promote', 'v2', '--over', '0s', '--test', ownersTest);
     expect(await stopUsers()).toEqual(['b']);
-    expect((await fetchOnce(`${cluster.url}/process`)).json()).toMatchObject({ startInstance: '0', hasJob: true });
+    await expect
+      .poll(async () => (await fetchOnce(`${cluster.url}/process`)).json())
+      .toMatchObject({ startInstance: '0', hasJob: true });
     point(release);
     await cluster.stop();
     const again = await startAgain(cluster, options);
