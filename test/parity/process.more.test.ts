@@ -26,6 +26,7 @@ describe('a running process', () => {
     hosts = await startBoth('process.cjs', {
       env,
       appArguments: ['--port', '1', 'a b', ''],
+      nodes: 'default',
       flags: ['--balancers', '2'],
     });
   });

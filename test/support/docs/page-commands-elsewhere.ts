@@ -26,7 +26,7 @@ const serverSteps = [
   'cp node_modules/limpet/docs/alerts/limpet.yml /etc/prometheus/',
   'promtool check config /etc/prometheus/prometheus.yml && systemctl reload prometheus',
   'promtool query instant http://127.0.0.1:9090 limpet_node_up',
-  'limpet service install --session-sync 1s',
+  'limpet service install --idle 1h',
   'apt-get install -y git',
   'limpet service install --git --keep-old 15m',
   'runuser -u shop -- mkdir -p /var/lib/shop/.ssh',
