@@ -8,7 +8,8 @@ import { operate } from '../support/operate.ts';
 import { spanOf } from '../support/wait-until.ts';
 
 /** These count processes, name a port, or need a pool of upstreams. */
-const isLeftOut = (name: string): boolean => /^(nodes|balancers|port|slowStart|upstreamTimeout)$|Port$/.test(name);
+const isLeftOut = (name: string): boolean =>
+  /^(nodes|balancers|port|slowStart|upstreamTimeout|bufferChunked)$|Port$/.test(name);
 
 const flags = optionNames.flatMap((name) => {
   const largest = /a (?:time|size|whole number) from \w+ to (\w+)/.exec(options[name].reader.allowed)?.[1];
