@@ -85,7 +85,7 @@ describe('a site on plain http behind a cache', () => {
   });
 
   test("stores no file of a canary's time, and caches again when one version is left", async () => {
-    const cluster = await startCluster({ app, nodes: 1 });
+    const cluster = await startCluster({ app, nodes: 2 });
     const port = await startCache(cluster);
     const askTwice = async () => {
       await fetchOnce(`http://127.0.0.1:${port}/app.js?v=v2`);
