@@ -85,9 +85,11 @@ test('--watch restarts once, although the app saves through open() when it ends'
   appendFileSync(join(folder, 'app.cjs'), '\n');
   await waitUntil(() => restarts() === 1);
   const { body: pid } = await fetchOnce(cluster.url);
+  expect(readFileSync(join(folder, 'db.json'), 'utf8')).not.toBe('0');
+  // As if the watch saw that save only after the new worker has started.
+  appendFileSync(join(folder, 'db.json'), '\n');
   await spanOf(2_000);
   expect([restarts(), (await fetchOnce(cluster.url)).body]).toEqual([1, pid]);
-  expect(readFileSync(join(folder, 'db.json'), 'utf8')).not.toBe('0');
 });
 
 test('a restart and a reload leave the only node serving if the code has a typo', async () => {
