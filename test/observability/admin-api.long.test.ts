@@ -1,6 +1,7 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { fetchOnce, type RequestOptions, type TestResponse } from '../support/client.ts';
 import { counterApp, limpetBin, type SpawnedCluster, startCluster } from '../support/cluster.ts';
@@ -125,7 +126,6 @@ test('a real cluster gives every response of docs/openapi.json as it is describe
   expect(await act('drain', 'n2')).toBe(409);
   const scale = (nodes: number) =>
     client.ask('POST /api/scale', undefined, { headers: json, body: JSON.stringify({ nodes }) });
-  expect((await scale(0)).status).toBe(400);
   expect([await act('undrain', 'n1'), (await scale(2)).status]).toEqual([202, 202]);
   await cluster.settled();
 
@@ -178,9 +178,21 @@ test('a real cluster gives every response of docs/openapi.json as it is describe
   expect([...kinds]).toEqual(
     expect.arrayContaining(['snapshot', 'death', 'view', 'promotion', 'join', 'drain', 'pause']),
   );
-  // A scale removes drained nodes first, so this needs a cluster whose other nodes are all given up.
-  expect(described.unseen).toEqual([expect.stringMatching(/POST \/api\/scale.*409/)]);
+  await refuseScaleToDrainedNode();
+  expect(described.unseen).toEqual([]);
 });
+
+/** A scale removes drained nodes first, so it is refused only if the other node is given up. */
+async function refuseScaleToDrainedNode(): Promise<void> {
+  const app = fileURLToPath(new URL('../apps/starting/migrating.cjs', import.meta.url));
+  const cluster = await startCluster({ app, nodes: 2, flags: ['--ready-timeout', '6s'] });
+  await operate(cluster, 'drain', 'n1');
+  for (const file of ['pending', 'handles']) writeFileSync(join(cluster.folder, file), '');
+  await runLimpet(['restart', 'n2', '--no-trial', '--run-dir', cluster.runDir]);
+  expect((await cluster.status()).nodes[1]).toMatchObject({ givenUp: true });
+  const options = { headers: json, body: JSON.stringify({ nodes: 1 }) };
+  expect((await new Client(cluster).ask('POST /api/scale', undefined, options)).status).toBe(409);
+}
 
 /** One who watches the events. */
 async function watch(adminUrl: string) {
