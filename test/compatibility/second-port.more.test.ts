@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { reservePort } from '../../packages/session/testing/ports.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../fixtures/two-ports-app.mjs', import.meta.url));
@@ -70,8 +71,11 @@ test("opens the app's second port at one node, says so in one line, and moves it
       .catch(() => '');
   await waitUntil(async () => /^metrics of n[123]$/.test(await scrape()));
 
-  await cluster.kill('n1');
+  // Kept down, because its next worker would compete for the ports.
+  await operate(cluster, 'kill', 'n1', '--for', '1h');
   const successor = await waitUntil(async () => /^220 (n[23])$/.exec(await greeting(mail))?.[1]);
+  expect(await waitUntil(() => echoOf(mail))).toMatch(/^datagram of n[23]$/);
+  await operate(cluster, 'restart', 'n1');
   await cluster.settled();
   expect(linesAbout(cluster, mail)[1]).toEqual([successor, open.replace('node,', 'node now,')]);
   expect(await greeting(mail)).toBe(`220 ${successor}`);

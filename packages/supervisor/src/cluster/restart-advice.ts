@@ -26,7 +26,7 @@ function adviseOnInstanceZero(cluster: ClusterContext): string | null {
   if (holder === undefined || rollout !== null || restarts.length > 0 || isEnding(cluster)) return null;
   const isFailing = failsToStart(holder);
   const running = workers.all.filter(({ slot, readyAt }) => readyAt !== null && desired.wants(slot.id));
-  // A worker reports no number if its app does not read the variable, or if it is of an earlier release.
+  // A worker reports no number if its app does not read the variable.
   if (running.length === 0 || running.some(({ startInstance }) => startInstance === null)) return null;
   if (!isFailing && !running.some(({ slot }) => slot === holder)) return null;
   const zeros = running.filter(({ startInstance }) => startInstance === 0);

@@ -92,7 +92,7 @@ export async function runTrial(
 
 const changesFileIn = (scratch: string): string => join(scratch, 'changes.json');
 
-/** Null if no worker answers, or if it is of an earlier release. */
+/** Null if no worker answers. */
 async function askForChanges({ control }: ProcessEnvironment): Promise<CodeChanges | null> {
   const asked = control.of('app').map((peer) => control.ask(peer, { kind: 'check-modules' }, changesMs));
   return (await Promise.all(asked)).find((reply) => reply?.changes)?.changes ?? null;

@@ -47,7 +47,7 @@ export function restoreNonBlocking(handle: SocketHandle | null | undefined): voi
   handle?.setBlocking?.(false);
 }
 
-/** The table keeps its size. A process that an earlier release has started has no such descriptor. */
+/** The table keeps its size. */
 export function closeHighDescriptor(): void {
   const high = findHighDescriptor();
   if (high !== null) attempt(() => closeSync(high), undefined);

@@ -1,7 +1,7 @@
 import type { NodeId } from '@limpet/core';
 import type { ClusterContext } from '../context.ts';
 
-/** How long a worker may take to check its modules. One of an earlier release never answers. */
+/** How long a worker may take to check its modules. */
 const moduleCheckMs = 5_000;
 
 /** Asks the workers of these nodes whether a module that they have loaded has changed on disk. */
