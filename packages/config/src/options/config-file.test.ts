@@ -134,7 +134,9 @@ test.each([
 });
 
 test('refuses a long JSON string that is not closed', async () => {
-  await expect(read('limpet.config.json', `"${'\\"'.repeat(400_000)}`)).rejects.toThrow('JSON needs a value at line 1');
+  await expect(read('limpet.config.json', `"${'\\"'.repeat(400_000)}`)).rejects.toThrow(
+    'unexpected end of string at line 1',
+  );
 });
 
 test('refuses pools whose hosts and paths make too many routes', async () => {

@@ -1,6 +1,7 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { parseEnv } from 'node:util';
+import { createRequire } from 'node:module';
 import { LimpetError } from '@limpet/core';
+import type * as dotenv from 'dotenv';
 import { show } from '../parsing/fields.ts';
 import { kib, mib } from '../parsing/quantities.ts';
 
@@ -9,7 +10,7 @@ export const textBytesMax = mib;
 /** Linux starts no program with a longer variable or argument (MAX_ARG_STRLEN). The name, the `=` and a final NUL count too. */
 const variableBytesMax = 128 * kib;
 
-/** Reads no more than `textBytesMax`, also from a pipe or a device, whose size is unknown. Throws if there is more. */
+/** Reads no more than `textBytesMax`, also from a pipe or a device, whose size is unknown. Throws if there is more, or if it is not UTF-8. */
 export function readText(path: string): string {
   const bytes = Buffer.allocUnsafe(textBytesMax + 1);
   const fd = openSync(path, 'r');
@@ -25,32 +26,24 @@ export function readText(path: string): string {
   throw new Error(`it is larger than ${textBytesMax / mib} MiB`);
 }
 
-/** The text of a file as editors save it: in UTF-8 or, from Windows, in UTF-16, with or without a byte order mark, with any line ends. */
-export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  const isWide = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-  const encoding = isWide ? (first === 0xff ? 'utf-16le' : 'utf-16be') : 'utf-8';
-  return new TextDecoder(encoding).decode(bytes).replace(/\r\n?/g, '\n');
+/** The text without a byte order mark, and with the line ends of Unix. */
+function decodeText(bytes: Uint8Array): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replace(/\r\n?/g, '\n');
+  } catch {
+    throw new Error('its encoding is not UTF-8: save it as UTF-8');
+  }
 }
 
-/** Matches a name and its value. A quoted value may span lines. No two neighbouring parts match the same blanks, so its time is linear. */
-const assignment =
-  /(?<![^\n])[ \t]*(?:export[ \t]+)?(?:([\w.-]+):[ \t]|([^\s=#][^=\n]*)=)[ \t]*((?:"[^"]*"|'[^']*'|`[^`]*`)?[^\n]*)/g;
-
-/**
- * Parses a `.env` file. Node parses each assignment separately, because Node 20 drops the variable after a line that has only spaces or no
- * `=`.
- */
-export function parseVariables(text: string): Readonly<Record<string, string>> {
-  const variables: Record<string, string> = {};
-  for (const [, before = '', name = before, value] of text.matchAll(assignment))
-    Object.assign(variables, parseEnv(`${name.trimEnd()}=${value}\n`));
-  return variables;
+/** Only `--env-file` needs the parser, so no other command loads it. */
+function parseVariables(text: string): Readonly<Record<string, string>> {
+  const { parse }: typeof dotenv = createRequire(import.meta.url)('dotenv');
+  return parse(text);
 }
 
 /**
  * Later files override earlier ones. Throws LIMPET_ENV_FILE. Unlike later versions, Node 20 also handles an `--env-file` after the script
- * name: it loads the file into this process by the same rules, or exits with code 9 if it is missing.
+ * name: it loads the file into this process, or exits with code 9 if it is missing.
  */
 export async function readEnvFiles(files: readonly string[]): Promise<Readonly<Record<string, string>>> {
   return Object.assign({}, ...files.map(readEnvFile));

@@ -24,16 +24,16 @@ test('reads no-break spaces between tokens as blanks, and keeps those in a strin
 
 test.each([
   ['{ "n1": 1,\n  "n1": 2 }', 'the key "n1" appears twice at line 2, column 3: keep one of the two'],
-  ['{ "a": { "b": 1, "\\u0062": 2 } }', /^the key "\\u0062" appears twice/],
-  ['{ "port": 1 "host": 2 }', 'JSON needs a comma or } at line 1, column 13'],
-  ['{ "port": 1', 'JSON needs a comma or } at line 1, column 12'],
-  ['{ port: 1 }', 'JSON needs a key in double quotes at line 1, column 3'],
-  ['{\n"host": localhost }', /^JSON needs a value at line 2, column 9: text in double quotes/],
-  ['{ "port" 1 }', 'JSON needs : at line 1, column 10'],
-  ['{ "port": 1 } }', 'JSON holds one value, and another one begins at line 1, column 15'],
-  ['[1,,2]', /^JSON needs a value at line 1, column 4/],
-  ['', /^JSON needs a value at line 1, column 1/],
-  ['/* open', /^JSON needs a value at line 1, column 1/],
+  ['{ "a": [{ "b": 1, "\\u0062": 2 }] }', /^the key "b" appears twice/],
+  ['{ "port": 1 "host": 2 }', 'comma expected at line 1, column 13: JSON has keys and texts in double quotes'],
+  ['{ "port": 1', 'close brace expected at line 1, column 12'],
+  ['{ port: 1 }', 'invalid symbol at line 1, column 3'],
+  ['{\r\n"host": localhost }', 'invalid symbol at line 2, column 9'],
+  ['{ "port" 1 }', 'colon expected at line 1, column 10'],
+  ['{ "port": 1 } }', 'end of file expected at line 1, column 15'],
+  ['[1,,2]', 'value expected at line 1, column 4'],
+  ['', 'value expected at line 1, column 1'],
+  ['/* open', 'unexpected end of comment at line 1, column 1'],
 ])('refuses %j with its line and column', (text, message) => expect(() => parseJson(text)).toThrow(message));
 
 test('finds the line of a key, or of its nearest parent', () => {

@@ -8,22 +8,9 @@ export interface ParsedJson {
   readonly keys: readonly KeyPosition[];
 }
 
-/** An object or array that is being read. */
-interface Container {
-  readonly close: '}' | ']';
-  /** For an array, the key is the index. */
-  readonly items: Map<string, ParsedJson & { readonly line: number }>;
-  key?: { readonly name: string; readonly line: number };
-}
-
-type Problem = readonly [why: string, remedy?: string];
-
-const needsKey: Problem = ['JSON needs a key in double quotes'];
-const needsValue: Problem = ['JSON needs a value', ': text in double quotes, a number, true, false, null, { or ['];
-
 /** Text copied from web pages may have no-break spaces between its tokens, which the parser does not accept. */
 const withPlainBlanks = (text: string): string =>
-  text.replace(/("(?:[^"\\\n]|\\.)*"?)|[^\S\n]/g, (_, quoted) => quoted ?? ' ');
+  text.replace(/("(?:[^"\\\n]|\\.)*"?)|[^\S\r\n]/g, (_, quoted) => quoted ?? ' ');
 
 /**
  * Reads JSON as people write it by hand: with comments, and with a comma after the last item. Throws an error with line and column for
@@ -32,60 +19,43 @@ const withPlainBlanks = (text: string): string =>
 export function parseJson(text: string): ParsedJson {
   // Every command reads this default of `pools`. It loads the parser only for other JSON.
   if (text === '{}') return { value: {}, keys: [] };
-  const { visit }: typeof jsonc = createRequire(import.meta.url)('jsonc-parser');
-  const open: Container[] = [];
-  let result: ParsedJson = { value: undefined, keys: [] };
-  /** What to report if the next token does not fit. */
-  let expected = needsValue;
-  const expectItem = (): void => {
-    expected = open.at(-1)?.close === '}' ? needsKey : needsValue;
-  };
-  const begin = (close: Container['close']): void => {
-    open.push({ close, items: new Map() });
-    expectItem();
-  };
-  const add = (parsed: ParsedJson): void => {
-    const parent = open.at(-1);
-    parent?.items.set(parent.key?.name ?? String(parent.items.size), { ...parsed, line: parent.key?.line ?? 0 });
-    expected = [parent ? `JSON needs a comma or ${parent.close}` : 'JSON holds one value, and another one begins'];
-    result = parsed;
-  };
-  const refuse = ([why, remedy = '']: Problem, line: number, column: number): never => {
-    throw new Error(`${why} at line ${line + 1}, column ${column + 1}${remedy}`);
-  };
-  const end = (): void => {
-    const { close, items } = open.pop() as Container;
-    const values = [...items].map(([name, { value }]) => [name, value] as const);
-    if (close === ']') add({ value: values.map(([, value]) => value), keys: [] });
-    else
-      add({
-        value: Object.fromEntries(values),
-        keys: [...items].map(([name, { line, keys }]) => ({ name, line, inside: keys })),
-      });
-  };
-  visit(
-    withPlainBlanks(text),
-    {
-      onObjectBegin: () => begin('}'),
-      onArrayBegin: () => begin(']'),
-      // The parser also ends a container at the end of the text, before it reports the error.
-      onObjectEnd: (offset) => void (text[offset] === '}' && end()),
-      onArrayEnd: (offset) => void (text[offset] === ']' && end()),
-      onObjectProperty(name, offset, length, line, column) {
-        const parent = open.at(-1) as Container;
-        const written = text.slice(offset, offset + length);
-        if (parent.items.has(name)) refuse([`the key ${written} appears twice`, ': keep one of the two'], line, column);
-        parent.key = { name, line: line + 1 };
-        expected = ['JSON needs :'];
-      },
-      onSeparator(separator) {
-        if (separator === ',') expectItem();
-        else expected = needsValue;
-      },
-      onLiteralValue: (value) => add({ value, keys: [] }),
-      onError: (_code, _offset, _length, line, column) => refuse(expected, line, column),
-    },
-    { allowTrailingComma: true },
+  const { getNodeValue, parseTree, printParseErrorCode }: typeof jsonc = createRequire(import.meta.url)('jsonc-parser');
+  const errors: jsonc.ParseError[] = [];
+  const root = parseTree(withPlainBlanks(text), errors, { allowTrailingComma: true });
+  const [first] = errors;
+  if (first === undefined && root !== undefined)
+    // The library's objects have no prototype, and their clones have the usual one.
+    return { value: structuredClone(getNodeValue(root)), keys: listKeys(root, text) };
+  const words = first ? printParseErrorCode(first.error).replace(/\B[A-Z]/g, ' $&') : 'value expected';
+  throw new Error(
+    `${words.toLowerCase()} at ${placeOf(text, first?.offset ?? 0)}: JSON has keys and texts in double quotes, and commas between its items`,
   );
-  return result;
+}
+
+/** Throws if an object has a key twice, also one inside an array. */
+function listKeys({ type, children = [] }: jsonc.Node, text: string): readonly KeyPosition[] {
+  if (type === 'array') for (const item of children) listKeys(item, text);
+  if (type !== 'object') return [];
+  const names = new Set<string>();
+  return children.map((property) => {
+    const [{ value: name, offset }, value] = property.children as [jsonc.Node, jsonc.Node];
+    if (names.has(name))
+      throw new Error(`the key ${JSON.stringify(name)} appears twice at ${placeOf(text, offset)}: keep one of the two`);
+    names.add(name);
+    return {
+      name,
+      // Counted only for a message.
+      get line() {
+        return linesBefore(text, offset).length;
+      },
+      inside: listKeys(value, text),
+    };
+  });
+}
+
+const linesBefore = (text: string, offset: number): readonly string[] => text.slice(0, offset).split('\n');
+
+function placeOf(text: string, offset: number): string {
+  const lines = linesBefore(text, offset);
+  return `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
 }

@@ -54,7 +54,7 @@ export function loadKeys(secretFile: string | null, ownFile: string): Keys {
 
 function readSecrets(path: string): readonly string[] {
   const refuse = (why: string) => new LimpetError('LIMPET_SECRET_FILE', { file: path, why });
-  const text = readPrivately(path, refuse).replace(/^\uFEFF/, '');
+  const text = readPrivately(path, refuse);
   // Anybody could sign with a secret of zeros.
   if (text.includes('\0'.repeat(secretCharactersMin)))
     throw refuse('it is damaged: a part of it is zeros; restore or replace it');
@@ -97,7 +97,7 @@ export function readPrivately(path: string, refuse: (why: string) => LimpetError
         'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or name a place there with --run-dir or --secret-file. Elsewhere, give it the mode 600',
       );
     if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${shellWord(path)}`);
-    return readFileSync(fd, 'utf8');
+    return new TextDecoder().decode(readFileSync(fd));
   } finally {
     closeSync(fd);
   }

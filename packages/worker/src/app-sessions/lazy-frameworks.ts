@@ -23,7 +23,7 @@ function isInLazyPackage(folder: string): boolean {
   const manifest = join(folder, 'package.json');
   if (!existsSync(manifest)) return dirname(folder) !== folder && isInLazyPackage(dirname(folder));
   try {
-    const { dependencies, devDependencies } = JSON.parse(readFileSync(manifest, 'utf8').replace(/^\uFEFF/, ''));
+    const { dependencies, devDependencies } = JSON.parse(new TextDecoder().decode(readFileSync(manifest)));
     return lazyPackages.some((name) => name in { ...dependencies, ...devDependencies });
   } catch {
     // Node reports a broken package.json itself, if it matters.

@@ -169,9 +169,9 @@ export async function findSyntaxError(file: string): Promise<string | null> {
 }
 
 async function findJsonError(file: string): Promise<string | null> {
-  const text = await readFile(file, 'utf8').catch(() => '{}');
+  const bytes = await readFile(file).catch(() => Buffer.from('{}'));
   try {
-    JSON.parse(text.replace(/^\uFEFF/, ''));
+    JSON.parse(new TextDecoder().decode(bytes));
     return null;
   } catch (error) {
     return String(error);

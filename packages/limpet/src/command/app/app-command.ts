@@ -6,7 +6,6 @@
 import { closeSync, existsSync, openSync, readFileSync, readSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
-import { decodeText } from '@limpet/config';
 import { didYouMean, LimpetError } from '@limpet/core';
 import { formatCommand, parseCommand, splitCommands } from '../line/shell-line.ts';
 import {
@@ -461,7 +460,7 @@ function readHead(file: string): string {
     const fd = openSync(file, 'r');
     const length = readSync(fd, bytes);
     closeSync(fd);
-    return decodeText(bytes.subarray(0, length));
+    return new TextDecoder().decode(bytes.subarray(0, length)).replaceAll('\r\n', '\n');
   } catch {
     return '';
   }
@@ -469,7 +468,7 @@ function readHead(file: string): string {
 
 function readNestSettings(folder: string): { readonly entryFile?: unknown; readonly root?: unknown } {
   try {
-    return Object(JSON.parse(decodeText(readFileSync(join(folder, 'nest-cli.json')))));
+    return Object(JSON.parse(new TextDecoder().decode(readFileSync(join(folder, 'nest-cli.json')))));
   } catch {
     return {};
   }

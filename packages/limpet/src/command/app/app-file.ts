@@ -2,7 +2,6 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, extname, isAbsolute, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { decodeText } from '@limpet/config';
 import { LimpetError, suggest } from '@limpet/core';
 
 export interface AppFile {
@@ -105,7 +104,7 @@ export function readManifest(folder: string): PackageManifest | null {
   const path = join(folder, 'package.json');
   if (!existsSync(path)) return null;
   try {
-    return Object(JSON.parse(decodeText(readFileSync(path))));
+    return Object(JSON.parse(new TextDecoder().decode(readFileSync(path))));
   } catch (error) {
     throw refuse(folder, `its package.json cannot be read: ${error instanceof Error ? error.message : error}`);
   }

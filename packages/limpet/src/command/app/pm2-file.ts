@@ -2,7 +2,6 @@
 
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { decodeText } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { formatCommand } from '../line/shell-line.ts';
 
@@ -46,7 +45,7 @@ function translateApp(text: string): string {
 /** What to run instead of this file; null if it is no file of pm2. */
 export function explainPm2File(file: string): string | null {
   if (!namePattern.test(basename(file))) return null;
-  const text = attempt(() => decodeText(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
+  const text = attempt(() => new TextDecoder().decode(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
   const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*[:,}]/.test(part));
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
   return [
