@@ -309,7 +309,7 @@ test('refuses to start with an unusable certificate or key, and names the file',
     return `${code} ${stderr}`;
   };
   const cert = fixture('one.cert.pem');
-  expect(await start('--tls-cert', cert)).toMatch(/^\d .*tlsCert names 1 and tlsKey 0 files/s);
+  expect(await start('--tls-cert', cert)).toMatch(/^\d .*--tls-cert names 1 and --tls-key 0 files/s);
   const refused = await startCluster({
     waitReady: false,
     flags: ['--tls-cert', cert, '--tls-key', fixture('two.key.pem')],

@@ -7,6 +7,7 @@ import { closeSync, existsSync, openSync, readFileSync, readSync, realpathSync }
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
 import { didYouMean, LimpetError } from '@limpet/core';
+import { scriptEndingPattern } from '../line/arguments.ts';
 import { formatCommand, parseCommand, splitCommands } from '../line/shell-line.ts';
 import {
   type AppFile,
@@ -56,7 +57,6 @@ const commandsMax = 50;
 const headBytes = 32 * 1024;
 
 const assignmentPattern = /^(\w+)=(.*)$/s;
-const scriptEndingPattern = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 const typescriptLoaderPattern = /\btsx\b|ts-node|swc|esbuild|tsimp|jiti|-types\b/;
 /** The flags of node and tsx whose value may be the next word. */
 const valuedFlagPattern =

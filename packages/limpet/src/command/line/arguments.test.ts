@@ -69,3 +69,11 @@ test('takes the word after a toggle as its value if it means yes or no', () => {
   const { words, flags } = parseArguments(['--watch', 'No', '--http2', 'app.js'], toggles);
   expect([words, Object.fromEntries(flags)]).toEqual([['app.js'], { '--watch': ['No'], '--http2': [''] }]);
 });
+
+test("says that a toggle takes no value if another word follows it after the app's file", () => {
+  expect(parse('app.js', '--watch', 'src')).toMatchObject({
+    words: ['app.js'],
+    problems: ['--watch takes no value, but has "src": leave that out'],
+  });
+  expect(parse('npm', '--watch', 'start')).toMatchObject({ words: ['npm', 'start'], problems: [] });
+});

@@ -16,6 +16,7 @@ export interface Arguments {
   readonly problems: readonly string[];
 }
 
+export const scriptEndingPattern = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 const togglePattern = /^(?:yes|no|on|off|true|false)$/i;
 
 /** Splits a command line into positional arguments, flags and the rest after `--`. It collects all problems instead of throwing. */
@@ -51,6 +52,9 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
     }
     if (kind === 'toggle') {
       if (value === null && togglePattern.test(own[i + 1] ?? '')) value = own[++i] ?? '';
+      // After the app's file no further word belongs to the command, so it was meant for this flag.
+      if (value === null && scriptEndingPattern.test(words[0] ?? '') && own[i + 1]?.startsWith('-') === false)
+        problems.push(`${flag} takes no value, but has "${own[++i]}": leave that out`);
       flags.set(flag, [value ?? '']);
       continue;
     }
