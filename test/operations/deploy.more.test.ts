@@ -60,6 +60,8 @@ test('a deploy under load moves users with their sessions and ends the old nodes
   const { versions, nodes } = await cluster.status();
   expect([versions.map(({ name }) => name), nodes.map(({ id }) => id)]).toEqual([['v2'], ['n3', 'n4']]);
 
+  expect(await operate(cluster, 'restart', 'n3')).toContain(`n3 was restarted; the app runs from ${counterApp}`);
+
   const broken = join(cluster.folder, 'broken.mjs');
   writeFileSync(broken, "throw new Error('no such table');\n");
   const { code, stderr } = await runLimpet(['deploy', broken, '--run-dir', cluster.runDir], { timeoutMs: 60_000 });
