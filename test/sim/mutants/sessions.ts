@@ -149,7 +149,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'versions are ranked together',
     rule: 'placement',
-    file: 'packages/core/dist/placement/rank.js',
+    file: 'packages/core/dist/placement/placement-ring.js',
     find: 'const groups = [own, main, ring.filter(rest)]',
     replace: 'const groups = [ring]',
     why: 'Users get another version of the app after a death.',
@@ -165,7 +165,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'new ids ignore a shift between versions',
     rule: 'placement',
-    file: 'packages/core/dist/placement/rank.js',
+    file: 'packages/core/dist/placement/placement-ring.js',
     find: 'shiftedVersionSlot(placementRing, versionSlot, () => shiftBucketIn(placement)) === versionSlot',
     replace: 'true',
     why: 'A session starts at a worker that is not its primary.',
@@ -173,7 +173,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a version that all have left takes new users',
     rule: 'placement',
-    file: 'packages/core/dist/placement/rank.js',
+    file: 'packages/core/dist/placement/placement-ring.js',
     find: 'if (shift === null || shift.from !== versionSlot || shift.below <= openBelow)',
     replace: 'if (shift !== undefined)',
     why: 'A session starts at a worker that is not its primary.',

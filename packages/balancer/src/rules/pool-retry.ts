@@ -18,6 +18,10 @@ export const hungAfterTimeouts = 3;
 export type PoolAttemptEnd =
   /** No connection could be made: nothing was sent. */
   | { readonly kind: 'unsent' }
+  /**
+   * The connection ended before the response did. `back`: how much of the response had come from the upstream. `out`: some of it has
+   * gone on to the client.
+   */
   | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
   /** `mayMove`: another address can take the request, and the user loses no usable session by going there. */
   | { readonly kind: 'late'; readonly mayMove: boolean }

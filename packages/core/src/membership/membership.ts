@@ -99,9 +99,9 @@ export class Membership {
         return this.#onReady(event, nowMs);
       case 'died':
         this.#slowStart.recordDeath(event.death.node);
-        return this.#bury(event.death, nowMs);
+        return this.#onDied(event.death, nowMs);
       case 'left':
-        return this.#part(event.node, event.incarnation, nowMs);
+        return this.#onLeft(event.node, event.incarnation, nowMs);
       case 'done':
         return this.#report(event);
       case 'givenUp':
@@ -338,12 +338,12 @@ export class Membership {
     return this.#publish({ term: 0, number, ring, leaving, members, ...rules }, nowMs);
   }
 
-  #bury(death: Death, nowMs: number): readonly MembershipEffect[] {
+  #onDied(death: Death, nowMs: number): readonly MembershipEffect[] {
     const { node, incarnation } = death;
     return this.#remove(node, incarnation, [death], nowMs);
   }
 
-  #part(node: NodeId, incarnation: number, nowMs: number): readonly MembershipEffect[] {
+  #onLeft(node: NodeId, incarnation: number, nowMs: number): readonly MembershipEffect[] {
     if (this.#view !== null && hasMember(this.#view, node, incarnation)) {
       assert(this.#view.leaving.includes(node), 'only a drained member ends in order');
     }

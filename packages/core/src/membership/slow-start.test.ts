@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { createRank, primaryOf } from '../placement/rank.ts';
+import { primaryOf } from '../placement/placement-ring.ts';
+import { createRank } from '../placement/rank.ts';
 import { formatSessionId } from '../placement/session-id.ts';
 import { defaultPlacementRules, effectiveRulesOf, shiftBuckets, type View } from '../placement/view.ts';
 import {

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { assign, createFirstRankTest, createRank, primaryOf, primaryTestFor } from './rank.ts';
+import { assign, primaryOf, primaryTestFor } from './placement-ring.ts';
+import { createFirstRankTest, createRank } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
 import type { View } from './view.ts';
 import { defaultPlacementRules, shiftBuckets } from './view.ts';

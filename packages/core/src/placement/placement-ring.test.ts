@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { createRank, isOpenIn, placementRingOf, rankIn } from './rank.ts';
+import { isOpenIn, placementRingOf, rankIn } from './placement-ring.ts';
+import { createRank } from './rank.ts';
 import { formatSessionId, shiftBucketOf, versionSlotOf } from './session-id.ts';
 import type { View } from './view.ts';
 import { defaultPlacementRules, familyOf, type PlacementRules, type SessionPin, shiftBuckets } from './view.ts';

@@ -1,43 +1,9 @@
 import type { NodeId, SessionId } from '../base/ids.ts';
 import { type Sip64, type SipKey, sipHash, sipKey } from '../base/siphash.ts';
-import { placementBytes, readPlacement, shiftBucketIn, shiftBucketOf, versionSlotOf } from './session-id.ts';
-import {
-  effectiveRulesOf,
-  familyOf,
-  type PlacementRules,
-  type SessionFamily,
-  type SessionPin,
-  shiftBuckets,
-  type View,
-  versionSlotOfMember,
-  type Weights,
-} from './view.ts';
+import { placementBytes, readPlacement } from './session-id.ts';
+import type { Weights } from './view.ts';
 
-/** A power of two, and more than a cluster can have members. */
-const slots = 32_768;
-
-/**
- * Caches the best member by placement hash, because most requests come from users who have just sent one. The cache is direct-mapped and a
- * collision overwrites, so it needs no sweep and stays at 256 KB.
- */
-class RankCache {
-  /** Two words per slot: the hash's high half, and its low half with the slot bits replaced by the member's index plus 1. */
-  readonly #words = new Int32Array(2 * slots);
-
-  /** The member's index, or -1. All 64 bits of the hash are compared. */
-  find({ high, low }: Sip64): number {
-    const slot = 2 * (low & (slots - 1));
-    const found = this.#words[slot + 1] ?? 0;
-    const isIts = this.#words[slot] === (high | 0) && ((found ^ low) & -slots) === 0;
-    return isIts ? (found & (slots - 1)) - 1 : -1;
-  }
-
-  keep({ high, low }: Sip64, place: number): void {
-    const slot = 2 * (low & (slots - 1));
-    this.#words[slot] = high;
-    this.#words[slot + 1] = (low & -slots) | (place + 1);
-  }
-}
+/* The hash: it puts any set of nodes into an order that depends only on the session id. placement-ring.ts applies it to a view. */
 
 export const evenWeights: Weights = {};
 
@@ -58,6 +24,39 @@ export type FirstRankTest = (
   set: readonly NodeId[],
   weights?: Weights,
 ) => (placement: Uint8Array) => boolean;
+
+/** Ranks the placement bytes of session ids. Without the cluster's key, an attacker cannot aim an id at a node. */
+export function createRank(key: SipKey): Rank {
+  const rank = createPlacementRank(key);
+  const placement = new Uint8Array(placementBytes);
+  return (id, set, weights, top) => {
+    readPlacement(id, placement);
+    return rank(placement, set, weights, top);
+  };
+}
+
+/** Ranks placements under the cluster's key. */
+export function createPlacementRank(key: SipKey): PlacementRank {
+  return (placement, set, weights, top) => rankHash(sipHash(key, placement), set, weights, top);
+}
+
+/** A test stops at the first member that outranks the node: on average after about ln n of n members. */
+export function createFirstRankTest(key: SipKey): FirstRankTest {
+  return (node, set, weights = evenWeights) => {
+    const members = rankedMembersOf(set, weights);
+    const own = members.ids.indexOf(node);
+    return (placement) => {
+      if (own < 0) return false;
+      const hash = sipHash(key, placement);
+      const mine = score(hash, members, own);
+      for (let other = 0; other < members.ids.length; other++) {
+        const theirs = score(hash, members, other);
+        if (theirs > mine || (theirs === mine && wins(hash, members, other, own))) return false;
+      }
+      return true;
+    };
+  };
+}
 
 /** A set of members as ranking reads it: everything that does not depend on the placement, in flat arrays. */
 interface RankedMembers {
@@ -98,7 +97,8 @@ function rankedMembersOf(set: readonly NodeId[], given: Weights): RankedMembers 
   return prepareMembers(set, given);
 }
 
-function prepareMembers(set: readonly NodeId[], given: Weights): RankedMembers {
+/** Computes what ranking needs of a set, and remembers it. */
+export function prepareMembers(set: readonly NodeId[], given: Weights): RankedMembers {
   const seeds = new Int32Array(2 * set.length);
   const weights = new Float64Array(set.length);
   set.forEach((id, at) => {
@@ -210,173 +210,28 @@ function rankAll(hash: Sip64, members: RankedMembers): readonly NodeId[] {
   return scored.map(({ id }) => id);
 }
 
-/** Ranks placements under the cluster's key. */
-export function createPlacementRank(key: SipKey): PlacementRank {
-  return (placement, set, weights, top) => rankHash(sipHash(key, placement), set, weights, top);
-}
-
-/** Ranks the placement bytes of session ids. Without the cluster's key, an attacker cannot aim an id at a node. */
-export function createRank(key: SipKey): Rank {
-  const rank = createPlacementRank(key);
-  const placement = new Uint8Array(placementBytes);
-  return (id, set, weights, top) => {
-    readPlacement(id, placement);
-    return rank(placement, set, weights, top);
-  };
-}
-
-/** A test stops at the first member that outranks the node: on average after about ln n of n members. */
-export function createFirstRankTest(key: SipKey): FirstRankTest {
-  return (node, set, weights = evenWeights) => {
-    const members = rankedMembersOf(set, weights);
-    const own = members.ids.indexOf(node);
-    return (placement) => {
-      if (own < 0) return false;
-      const hash = sipHash(key, placement);
-      const mine = score(hash, members, own);
-      for (let other = 0; other < members.ids.length; other++) {
-        const theirs = score(hash, members, other);
-        if (theirs > mine || (theirs === mine && wins(hash, members, other, own))) return false;
-      }
-      return true;
-    };
-  };
-}
-
-/** The ring and placement rules of a view, indexed for ranking. */
-export interface PlacementRing {
-  readonly ring: readonly NodeId[];
-  readonly rules: PlacementRules;
-  /** The version slot of each member of the ring. */
-  readonly versionSlots: ReadonlyMap<NodeId, number>;
-  readonly pins: ReadonlyMap<SessionFamily, SessionPin>;
-  /** Caches the result of `groupsOf` by version slot. */
-  readonly groups: Map<number, readonly (readonly NodeId[])[]>;
-  /** There is one version slot and no pin, so the hash alone decides. */
-  readonly isPlain: boolean;
-}
-
-/** Computed once for each view: a view is frozen. */
-const placementRings = new WeakMap<View, PlacementRing>();
-
-export const placementRingOf = (view: View): PlacementRing => placementRings.get(view) ?? preparePlacement(view);
+/** A power of two, and more than a cluster can have members. */
+const slots = 32_768;
 
 /**
- * Computes what ranking needs of a view. A process calls it when the view arrives. If the first request did that work, V8 would discard the
- * compiled code of the request's path, which has never seen it.
+ * Caches the best member by placement hash, because most requests come from users who have just sent one. The cache is direct-mapped and a
+ * collision overwrites, so it needs no sweep and stays at 256 KB.
  */
-export function preparePlacement(view: View): PlacementRing {
-  const rules = effectiveRulesOf(view);
-  // Ranking caches its work for each array, and does not have to check a frozen one for changes.
-  const ring = Object.freeze([...view.ring]);
-  const versionSlots = new Map(ring.map((node) => [node, versionSlotOfMember(view.members[node])]));
-  const isPlain = new Set(versionSlots.values()).size <= 1 && rules.exceptions.length === 0;
-  const pins = new Map(rules.exceptions.map((pin) => [pin.family, pin]));
-  const placementRing = { ring, rules, versionSlots, pins, groups: new Map(), isPlain };
-  placementRings.set(view, placementRing);
-  prepareMembers(ring, rules.weights);
-  return placementRing;
-}
+class RankCache {
+  /** Two words per slot: the hash's high half, and its low half with the slot bits replaced by the member's index plus 1. */
+  readonly #words = new Int32Array(2 * slots);
 
-/** Splits the ring in order of preference: the members of this version slot, those of the main version slot, all others. */
-export function groupsOf(placementRing: PlacementRing, versionSlot: number): readonly (readonly NodeId[])[] {
-  const known = placementRing.groups.get(versionSlot);
-  if (known !== undefined) return known;
-  const { ring, versionSlots, rules } = placementRing;
-  const isOf = (wanted: number) => (node: NodeId) => versionSlots.get(node) === wanted;
-  const rest = (node: NodeId) => !isOf(versionSlot)(node) && !isOf(rules.main)(node);
-  const own = ring.filter(isOf(versionSlot));
-  const main = versionSlot === rules.main ? [] : ring.filter(isOf(rules.main));
-  const groups = [own, main, ring.filter(rest)].filter(({ length }) => length > 0).map((group) => Object.freeze(group));
-  placementRing.groups.set(versionSlot, groups);
-  return groups;
-}
-
-/** The version slot that serves sessions of `versionSlot` after the shift. `lot` returns their shift bucket. */
-export const shiftedVersionSlot = (
-  { rules: { shift } }: PlacementRing,
-  versionSlot: number,
-  lot: () => number,
-): number => (shift !== null && shift.from === versionSlot && lot() < shift.below ? shift.to : versionSlot);
-
-/** The version slot whose members serve the session, if it has any. */
-export function servingVersionSlot(placementRing: PlacementRing, id: SessionId): number {
-  const pinned = placementRing.pins.get(familyOf(id))?.arm;
-  const own = versionSlotOf(id);
-  return (
-    pinned ?? shiftedVersionSlot(placementRing, placementRing.rules.successors?.[own] ?? own, () => shiftBucketOf(id))
-  );
-}
-
-/** The best `top` members for a session, its primary first. */
-export function rankIn(placementRing: PlacementRing, rank: Rank, id: SessionId, top: number): readonly NodeId[] {
-  const { ring, rules, versionSlots, pins, isPlain } = placementRing;
-  if (isPlain) return rank(id, ring, rules.weights, top);
-  const pin = pins.get(familyOf(id));
-  const versionSlot = servingVersionSlot(placementRing, id);
-  const place = pin?.node ?? null;
-  // A pin ignores its node if that has restarted with another version of the app.
-  const found: NodeId[] = place !== null && versionSlots.get(place) === versionSlot ? [place] : [];
-  for (const group of groupsOf(placementRing, versionSlot)) {
-    if (found.length >= top) break;
-    for (const node of rank(id, group, rules.weights, top)) {
-      if (found.length < top && !found.includes(node)) found.push(node);
-    }
+  /** The member's index, or -1. All 64 bits of the hash are compared. */
+  find({ high, low }: Sip64): number {
+    const slot = 2 * (low & (slots - 1));
+    const found = this.#words[slot + 1] ?? 0;
+    const isIts = this.#words[slot] === (high | 0) && ((found ^ low) & -slots) === 0;
+    return isIts ? (found & (slots - 1)) - 1 : -1;
   }
-  return found;
-}
 
-/** A version slot with more shifted buckets takes no new sessions: drawing a placement in an unshifted bucket would take too long. */
-const openBelow = (shiftBuckets / 16) * 15;
-
-/** Whether the node can be the primary of new sessions of its own version slot. False if nearly all of them are shifted to another version slot. */
-export function isOpenIn(placementRing: PlacementRing, node: NodeId): boolean {
-  const { shift } = placementRing.rules;
-  const versionSlot = placementRing.versionSlots.get(node);
-  if (versionSlot === undefined || placementRing.rules.successors?.[versionSlot] !== undefined) return false;
-  if (shift === null || shift.from !== versionSlot || shift.below <= openBelow) return true;
-  return groupsOf(placementRing, shift.to)[0]?.includes(node) === true;
-}
-
-/** The nodes responsible for a session in a view. */
-export interface Assignment {
-  /** Rank 1 in the ring: the only member that commits. Null when the ring is empty. */
-  readonly primary: NodeId | null;
-  /** The next `copies - 1` members by rank: the first takes over when the primary dies. */
-  readonly buddies: readonly NodeId[];
-}
-
-/** Every process with the same view and key computes the same result. */
-export function assign(rank: Rank, view: View, id: SessionId): Assignment {
-  const [primary = null, ...buddies] = rankIn(placementRingOf(view), rank, id, view.copies);
-  return { primary, buddies };
-}
-
-/** Computes only the primary, which a balancer needs for every request. */
-export const primaryOf = (rank: Rank, view: View, id: SessionId): NodeId | null =>
-  rankIn(placementRingOf(view), rank, id, 1)[0] ?? null;
-
-/** The primary of all sessions of a user. Ranking reads only the prefix that their ids share. */
-export const primaryOfFamily = (rank: Rank, view: View, family: SessionFamily): NodeId | null =>
-  primaryOf(rank, view, family as string as SessionId);
-
-export const acceptsNewSessions = (view: View, node: NodeId): boolean => isOpenIn(placementRingOf(view), node);
-
-/** Returns a test for whether the node is the primary of a placement in its own version slot; null if it takes no new sessions. */
-export function primaryTestFor(
-  isBest: FirstRankTest,
-  view: View,
-  node: NodeId,
-): ((placement: Uint8Array) => boolean) | null {
-  const placementRing = placementRingOf(view);
-  if (!isOpenIn(placementRing, node)) return null;
-  const versionSlot = placementRing.versionSlots.get(node) ?? 0;
-  const { shift, weights } = placementRing.rules;
-  const testIn = (one: number) => isBest(node, groupsOf(placementRing, one)[0] ?? [], weights);
-  const staying = testIn(versionSlot);
-  const shifted = shift?.from === versionSlot ? testIn(shift.to) : staying;
-  return (placement) =>
-    shiftedVersionSlot(placementRing, versionSlot, () => shiftBucketIn(placement)) === versionSlot
-      ? staying(placement)
-      : shifted(placement);
+  keep({ high, low }: Sip64, place: number): void {
+    const slot = 2 * (low & (slots - 1));
+    this.#words[slot] = high;
+    this.#words[slot + 1] = (low & -slots) | (place + 1);
+  }
 }

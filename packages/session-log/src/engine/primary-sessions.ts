@@ -1,7 +1,6 @@
 import {
   applyCommit,
   applyRetention,
-  bytesAdded,
   type Commit,
   copyRequestLog,
   decideCommit,
@@ -40,7 +39,7 @@ import {
 } from '@limpet/core';
 import { safe, unwritable, type Verdict } from '@limpet/session';
 import { type Pace, quietTurnMs } from '@limpet/transport';
-import { estimateSize, estimateSizeAfter, type RecordInput } from '../files/entries.ts';
+import { estimateSize, type RecordInput } from '../files/entries.ts';
 import type { IndexEntry } from '../files/index-rows.ts';
 import type { RewriteSource } from '../files/log-maintenance.ts';
 import { isRetiredLog } from '../files/log-set.ts';
@@ -50,6 +49,7 @@ import type { Expiry } from '../rules/expiry.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import { maySignOut } from '../rules/sign-out.ts';
 import { cachedPerTurn } from './background-limits.ts';
+import { type CommitSizes, measureCommit } from './commit-sizes.ts';
 import { CacheQuota, endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 
 export interface LogEngineOptions {
@@ -284,7 +284,8 @@ export class PrimarySessions {
 
   /** It is written at once, and also to a full log: after a crash the user would pass for a crawler. */
   #logFirstReturn(session: LiveSession): void {
-    const [{ log }, { id, touchedAt }] = [this.#options, session.record];
+    const { log } = this.#options;
+    const { id, touchedAt } = session.record;
     const entry = log.find(id);
     if (entry === null) return;
     session.hasReturned = true;
@@ -335,9 +336,9 @@ export class PrimarySessions {
     isEnd: boolean,
     { endedBytes, isProvisional = false }: SessionOrigin,
   ): Verdict {
-    const { log, bounds, makeRoom } = this.#options;
+    const { log, bounds } = this.#options;
     const { record, running } = session;
-    const { id, bytes: bytesBefore } = record;
+    const { id } = record;
     const replaced = old?.record ?? null;
     const verdict = decideCommit(record, replaced, asked);
     if (verdict.kind !== 'safe') return verdict;
@@ -346,21 +347,12 @@ export class PrimarySessions {
     const ended = commit.create === null ? null : log.find(id);
     const mark = this.#nextStamp(ended === null ? record : { mark: { ...noMark, version: ended.version } });
     const keptFrom = logKeptFrom(record, running, commit.at, logKeptMs(this.#options));
-    const bytes = record.bytes + bytesAdded(record.attributes, commit.change);
-    const size = estimateSizeAfter(record, commit, bytes);
-    const responseBytes = commit.response?.length ?? 0;
-    const isNew = commit.create !== null && old === null && endedBytes === undefined;
-    // A request's own entry in the request log is no growth: a user whose data stays the same can always write.
-    const growth = isNew
-      ? size
-      : bytes - (endedBytes ?? (replaced ?? record).bytes) + (asked.kept.length > 0 ? responseBytes : 0);
-    let priority: WritePriority = isEnd ? 'end' : isNew ? 'new' : 'change';
+
+    const sizes = measureCommit(record, replaced, commit, asked.kept.length, endedBytes);
+    const { bytes, size, growth, isNew } = sizes;
     // A log-out does not copy its session first: that could use up the reserve of a full log.
-    if (priority !== 'end') {
-      const copyBytes = session.isInOwnLog ? 0 : estimateSize(record);
-      makeRoom(priority, size + changeBytesMargin + responseBytes + copyBytes, growth);
-      if (!this.#copyToOwnLog(session)) return unwritable;
-    }
+    if (!isEnd && !this.#prepareRoom(session, sizes)) return unwritable;
+
     const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
     const replace = (to: WorkingRecord) => markReplaced(to, this.#nextStamp(to), commit, keptFrom, bounds);
     const entries: RecordInput[] = [
@@ -370,20 +362,42 @@ export class PrimarySessions {
     ];
     // One append, so that a crash leaves exactly one of the two ids valid.
     if (replaced !== null) entries.push(wholeAfter(replaced, replace));
-    // The sessions that could make room may be in use, or not in this log yet. Later commits make up for it.
-    if (priority === 'new' && log.hasEvictable) priority = 'change';
+    const priority = this.#priorityOf(isEnd, isNew);
+
+    // The write itself. From here on the change survives the death of this worker.
     if (!log.write(entries, priority, growth)) return unwritable;
+
     apply(record);
     if (replaced !== null) replace(replaced);
+    this.#onAppended(session, commit, sizes);
+    if (old !== null) this.#options.renewed(id);
+    return safe;
+  }
+
+  /** Makes room for a commit, and copies its session into this worker's log. Returns false if that is full. */
+  #prepareRoom(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): boolean {
+    const copyBytes = session.isInOwnLog ? 0 : estimateSize(session.record);
+    const { makeRoom } = this.#options;
+    makeRoom(isNew ? 'new' : 'change', size + changeBytesMargin + responseBytes + copyBytes, growth);
+    return this.#copyToOwnLog(session);
+  }
+
+  #priorityOf(isEnd: boolean, isNew: boolean): WritePriority {
+    if (isEnd) return 'end';
+    // The sessions that could make room may be in use, or not in this log yet. Later commits make up for it.
+    return isNew && !this.#options.log.hasEvictable ? 'new' : 'change';
+  }
+
+  /** Brings the cache up to date with a commit that the log has taken. */
+  #onAppended(session: LiveSession, commit: Commit, { bytesBefore, keptBytes }: CommitSizes): void {
+    const { record } = session;
     session.isInOwnLog = true;
     session.loggedUseAt = record.touchedAt;
     // Without its lifetime, the session's next return may matter.
     if (commit.change.set.has(idleTimeoutAttribute)) session.hasReturned = false;
-    log.shorten(record);
-    if (commit.create !== null && this.unborn.delete(id)) this.#add(session, this.#renewQuota().admitsCreated());
-    else this.live.grown(record.bytes - bytesBefore + asked.kept.length * responseBytes);
-    if (old !== null) this.#options.renewed(id);
-    return safe;
+    this.#options.log.shorten(record);
+    if (commit.create !== null && this.unborn.delete(record.id)) this.#add(session, this.#renewQuota().admitsCreated());
+    else this.live.grown(record.bytes - bytesBefore + keptBytes);
   }
 
   #nextStamp({ mark }: Pick<WorkingRecord, 'mark'>, by = this.#ownership.address): VersionStamp {
@@ -393,7 +407,8 @@ export class PrimarySessions {
   /** Copies the session into this worker's log, unless it is there. Returns false if the log is full. */
   #copyToOwnLog(session: LiveSession, priority: WritePriority = 'change'): boolean {
     if (session.isInOwnLog) return true;
-    const [{ record }, { log, takenOver }] = [session, this.#options];
+    const { record } = session;
+    const { log, takenOver } = this.#options;
     const entry = log.find(record.id);
     const from = entry === null || log.isOwn(entry) ? null : log.logOf(entry).name;
     if (!log.write([{ kind: 'whole', record: snapshot(record) }], priority)) return false;

@@ -27,20 +27,44 @@ export function watchAppMemory(findings: MemoryFindings, sessions: SessionFindin
   packages.onEntry();
   onModuleLoaded((module, file) => {
     const name = packageOf(file);
-    const exports = Object(module.exports);
     signs.onPackage(name);
     packages.onCommonJs(module, file, name);
-    if (/passport$/.test(name) && /\/authenticator\.js$/i.test(file)) {
-      const { prototype } = exports.Authenticator ?? exports;
-      if (prototype?.deserializeUser) guard.guardPassport(prototype);
-    } else if (name === '@fastify/passport' && /session-?manager\.js$/i.test(file)) {
-      if (exports.SecureSessionManager) guard.guardFastifySignIn(exports.SecureSessionManager.prototype);
-    } else if ((name === 'express-session' || name === '@fastify/session') && file.endsWith('/session.js')) {
-      const storeOf = name === 'express-session' ? expressStoreOf : fastifyStoreOf;
-      observeCalls(exports, 'prototype.save', (session) => isKept(storeOf(session)) && guard.onSave(session));
-    }
+    guardSignIns(guard, isKept, name, file, Object(module.exports));
   });
   return () => void packages.findEsModules().catch(() => {});
+}
+
+/** What the modules that `guardSignIns` looks for may export. */
+interface SignInExports {
+  readonly Authenticator?: SignInExports;
+  readonly SecureSessionManager?: { readonly prototype: Parameters<AccountGuard['guardFastifySignIn']>[0] };
+  readonly prototype?: Parameters<AccountGuard['guardPassport']>[0];
+}
+
+/**
+ * Lets the guard see who signs in, if this module has the class of a library that does it. Each class is in an inner file of its package,
+ * so the package's name and the file's name identify it.
+ */
+function guardSignIns(
+  guard: AccountGuard,
+  isKept: (store: object) => boolean,
+  name: string,
+  file: string,
+  exports: SignInExports,
+): void {
+  // Also for @fastify/passport and other packages that are named after passport.
+  const isPassportAuthenticator = name.endsWith('passport') && /\/authenticator\.js$/i.test(file);
+  const isFastifySessionManager = name === '@fastify/passport' && /session-?manager\.js$/i.test(file);
+  const isSessionClass = (name === 'express-session' || name === '@fastify/session') && file.endsWith('/session.js');
+  if (isPassportAuthenticator) {
+    const { prototype } = exports.Authenticator ?? exports;
+    if (prototype?.deserializeUser) guard.guardPassport(prototype);
+  } else if (isFastifySessionManager) {
+    if (exports.SecureSessionManager) guard.guardFastifySignIn(exports.SecureSessionManager.prototype);
+  } else if (isSessionClass) {
+    const storeOf = name === 'express-session' ? expressStoreOf : fastifyStoreOf;
+    observeCalls(exports, 'prototype.save', (session) => isKept(storeOf(session)) && guard.onSave(session));
+  }
 }
 
 const expressStoreOf = ({ req }: { readonly req?: { readonly sessionStore?: object } }): object =>
