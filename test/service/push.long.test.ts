@@ -274,7 +274,7 @@ describe('an app in a clone on another file system than /var', () => {
   });
 });
 
-describe('a service of 0.8.0 whose pushes get a test', () => {
+describe('a service of 1.0.0 whose pushes get a test', () => {
   const app = appAt(host, '/srv/tested', 8140);
   const [state, url] = ['/var/lib/tested', 'http://127.0.0.1:8140/'];
   const ownersTest = 'echo "as $(id -un) in $PWD" && curl -fsS $BASE_URL/checkout && sh more.sh';
@@ -288,8 +288,8 @@ describe('a service of 0.8.0 whose pushes get a test', () => {
     );
   const current = (): Promise<string> => host.run(`readlink ${state}/current`);
 
-  test('goes back with the new command, and takes a test only after a push has upgraded it', async () => {
-    await app.create('/srv/0.8.0.tgz');
+  test('goes back with the new command, and takes a test after a push has upgraded it', async () => {
+    await app.create('/srv/1.0.0.tgz');
     await app.run(`${app.install} --git --nodes 2`);
     await push('first');
     await app.run(upgrade);
@@ -297,7 +297,6 @@ describe('a service of 0.8.0 whose pushes get a test', () => {
       expect(await app.run(back)).toContain('is taken back: the release 0-installed serves');
     });
     expect(await app.get('/checkout')).toContain('Cannot GET');
-    expect(await app.refusal(addTest)).toContain('is too old for --test');
     expect(await app.push('cp /srv/tested/{new.tgz,package*.json} .')).toContain('serves all users');
     await app.run('systemctl restart tested');
     expect(await app.run(addTest)).toContain(`each push with: ${ownersTest}`);
@@ -356,16 +355,16 @@ describe('a running service of 0.9.0 whose pushes have a test', () => {
   const upgrade = `cp /srv/shop/${tarballName} new.tgz\nnpm install ./new.tgz`;
   const refused = 'Nothing was deployed: the test has failed';
 
-  test('is upgraded without a failed request, and its old hook runs the test', async () => {
+  test('is upgraded by a push and a restart, and its old hook runs the test', async () => {
     await app.create('/srv/0.9.0.tgz');
     await app.run(
       `${app.install} --git --nodes 2 --test 'test ! -e broken && curl -fsS $BASE_URL/' --test-timeout 90s`,
     );
     await app.run(upgrade);
-    await host.underLoad('http://127.0.0.1:8150/', async () => {
-      expect(await app.push('cp /srv/kept/{new.tgz,package*.json} .')).toContain('serves all users');
-      await app.run('systemctl restart kept');
-    });
+    expect(await app.get('/')).toBe('visit 1');
+    expect(await app.push('cp /srv/kept/{new.tgz,package*.json} .')).toContain('is served from the next start on');
+    await app.run('systemctl restart kept');
+    expect(await app.get('/')).toBe('visit 2');
     const runningRelease = await app.run(`node -p "require('/var/lib/kept/limpet/cluster.json').release.version"`);
     expect(`limpet-${runningRelease}.tgz`).toBe(tarballName);
     expect(await app.push('touch broken')).toContain(refused);

@@ -8,10 +8,10 @@ import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName, version } from './prepare.ts';
 
-/* `limpet upgrade`. Most services begin with 0.10.0, the last release without that command. The tests of a service go on from each other. */
+/* `limpet upgrade`. The services begin with 1.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
 const host = new TestHost();
-const former = '/srv/0.10.0.tgz';
+const former = '/srv/1.0.0.tgz';
 const installNew = `npm install /srv/shop/${tarballName}`;
 const ownNode = process.versions.node;
 const otherNode = ownNode.startsWith('24.') ? '22.3.0' : '24.16.0';
@@ -72,8 +72,7 @@ describe('a site with --domain', () => {
       return answers;
     })()`);
     await host.run(`${curl} -d user=bob https://chat.test/in`);
-    // 0.10.0 sends GOAWAY also to a client in its handshake. A browser then connects again, but Debian 12's curl fails. So HTTP/2 comes second.
-    const click = `${curl} $([ -e /run/upgraded ] || echo --http1.1) -X PUT -d a https://chat.test/upload`;
+    const click = `${curl} -X PUT -d a https://chat.test/upload`;
     const curls = host.run(`until [ -e /run/over ]; do ${click} 2>&1; echo; sleep 0.1; done`);
     // It ends only when the new balancers accept.
     const body = "until journalctl -u chat | grep 'new balancers accept'; do echo a; sleep 0.5; done; sleep 3";
@@ -82,9 +81,8 @@ describe('a site with --domain', () => {
 
     try {
       expect(await upgrade('chat')).toContain(
-        `from Limpet 0.10.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+        `from Limpet 1.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
       );
-      await host.run('touch /run/upgraded');
       await upgrade('chat');
     } finally {
       await Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]);
@@ -114,7 +112,7 @@ describe('a service of 1.0.0 with --domain and pushes, and without --nodes', () 
 
   test('keeps its four nodes through an upgrade, which says that the next start has one', async () => {
     await host.run(`echo ${outside} wiki.test >>/etc/hosts`);
-    await wiki.create('/srv/1.0.0.tgz');
+    await wiki.create(former);
     await wiki.run('npx limpet service install app.mjs --domain wiki.test --admin-port 8141 --git');
     expect(await visit()).toBe('visit 1');
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
@@ -144,13 +142,13 @@ describe('a service with pushes and one balancer', () => {
   const underLoad = (act: () => Promise<unknown>): Promise<void> => host.underLoad('http://127.0.0.1:8100/', act);
   const say = (word: string): string => `sed -i 's/send(\`[a-z]* /send(\`${word} /' app.mjs`;
 
-  test('is told how to renew its command, and gets the Limpet of its last push', async () => {
+  test('is told to upgrade, and gets the Limpet of its last push', async () => {
     await orders.create(former);
     await orders.run(`${orders.install.replace('--nodes 1', '--nodes 2')} --git`);
     expect(await orders.get('/')).toBe('visit 1');
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
-    expect(await orders.run('limpet status')).toMatch(/renew\s+the\s+limpet\s+command/);
+    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+1\.0\.0.*limpet\s+upgrade/s);
     await orders.run(installNew);
     // The unit changes, so this also restarts the service.
     await underLoad(() => orders.run('npx limpet service install'));
@@ -203,7 +201,7 @@ describe('a service of a login', () => {
 
   test('is upgraded by root, with its only node, and not by the login', async () => {
     await host.run('mkdir /srv/people\nuseradd -m -b /srv/people ann');
-    await notes.create('/srv/1.0.0.tgz');
+    await notes.create(former);
     await notes.run(`chown -R ann: .\n${notes.install} --user ann`);
     expect(await notes.get('/')).toBe('visit 1');
     await notes.run(`${installNew}\nchown -R ann: .`);
@@ -291,7 +289,7 @@ describe('an upgrade that cannot go on', () => {
     const setContract = (from: number, to: number) =>
       host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
     await setContract(3, 2);
-    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 0\.10\.0\. Run: systemctl restart blog/);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 1\.0\.0\. Run: systemctl restart blog/);
     await setContract(2, 3);
 
     host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
@@ -310,7 +308,7 @@ describe('an upgrade that cannot go on', () => {
       await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
       expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
       expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
-        /has stopped.*still runs Limpet 0\.10\.0/s,
+        /has stopped.*still runs Limpet 1\.0\.0/s,
       );
 
       await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);

@@ -75,7 +75,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm run test:all': '.ci/run',
   'npm run test:all -- backends': '.ci/run',
   ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.more.test.ts'])),
-  'npm install ./limpet-1.0.0.tgz express express-session': 'test/package/package.long.test.ts',
+  'npm install ./limpet-2.0.0.tgz express express-session': 'test/package/package.long.test.ts',
   'npx limpet start app.mjs --nodes 4': 'test/package/package.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': 'test/tools/drill.long.test.ts',
   'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.long.test.ts':

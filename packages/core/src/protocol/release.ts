@@ -11,7 +11,7 @@ export interface Release {
 }
 
 /** All packages must have this version; a test checks it. */
-export const release: Release = { version: '1.0.0', contract: 3 };
+export const release: Release = { version: '2.0.0', contract: 3 };
 
 /** Builds before 1.0.0 state the same contract, but their processes need code that no release has. */
 export const isReleased = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 1;
