@@ -51,18 +51,18 @@ const findTests = (folder: string, signs: RegExp): string[] =>
     return isPlainTest && signs.test(readFileSync(join(import.meta.dirname, path), 'utf8')) ? [path] : [];
   });
 
-/** The tests of these folders need more than CI has, such as a browser or the npm registry. Each is a part of `npm run test:all`. */
+/** The tests of these folders in test/external need more than CI has, such as a browser or the npm registry. Each is a part of `npm run test:all`. */
 const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 'service'];
 
 /** What is prepared once for all test files of a project. */
 const globalSetups: Readonly<Record<string, string>> = {
-  operator: 'test/operator/install.ts',
-  service: 'test/service/prepare.ts',
+  operator: 'test/external/operator/install.ts',
+  service: 'test/external/service/prepare.ts',
 };
 
 /** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
-  ...ownParts.map((name) => ({ name, include: [`test/${name}/*.test.ts`], isUnit: false, isShared: false })),
+  ...ownParts.map((name) => ({ name, include: [`test/external/${name}/*.test.ts`], isUnit: false, isShared: false })),
   // Apart, because they cannot run on conda-forge's Node 24. Its nghttp2 ends a whole connection for one malformed stream.
   { name: 'http2-long', include: ['test/http/http2/*.long.test.ts'] },
   { name: 'http2', include: ['test/http/http2/*.test.ts'], isShared: true },
@@ -74,7 +74,7 @@ const projects = [
   { name: 'isolated', include: ['packages', 'test'].flatMap((folder) => findTests(folder, processWide)), isUnit: true },
   {
     name: 'unit',
-    include: ['packages/*/src/**/*.test.ts', 'test/{house,sim,surface,transcripts}/**/*.test.ts'],
+    include: ['packages/*/src/**/*.test.ts', 'test/{repository,sim}/**/*.test.ts'],
     isUnit: true,
     isShared: true,
   },

@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { acceptTerms, startAuthority } from '../../test/service/authority.ts';
-import { TestHost } from '../../test/service/host.ts';
-import { tarballName, writeFiles } from '../../test/service/prepare.ts';
+import { acceptTerms, startAuthority } from '../../test/external/service/authority.ts';
+import { TestHost } from '../../test/external/service/host.ts';
+import { tarballName, writeFiles } from '../../test/external/service/prepare.ts';
 import { percentile, printTable } from './cluster.mjs';
 
 const rounds = Number(process.env.ROUNDS ?? 5);

@@ -36,7 +36,12 @@ const withRegistry = (name: string, about: string, needs: readonly Program[] = [
 });
 
 /** The tests that depend on the version of Node, because Limpet hooks into its loaders and servers. Four seeds draw every generated act. */
-const nodeTests = 'test/node-versions/ test/parity/*.test.ts test/parity/generated/*.more.test.ts';
+const nodeTests = [
+  'test/failover/kills.test.ts',
+  'test/compatibility/node-versions/',
+  'test/compatibility/parity/*.test.ts',
+  'test/compatibility/parity/generated/*.more.test.ts',
+].join(' ');
 
 const onNode = (node: number | string, projects = ''): Part => ({
   about: `kills, starts and unchanged apps on Node ${node}`,
@@ -67,7 +72,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   },
   macos: {
     about: 'the quick start and a test of a cluster, under the imitation of macOS',
-    command: `export NODE_OPTIONS="--require=\\"$PWD/test/fixtures/platforms/as-macos.cjs\\"" && bash scripts/checks/readme.sh && ${vitest} --project cluster test/takeover/`,
+    command: `export NODE_OPTIONS="--require=\\"$PWD/test/fixtures/platforms/as-macos.cjs\\"" && bash scripts/checks/readme.sh && ${vitest} --project cluster test/failover/supervisor/`,
     isVitest: true,
     node: deployedNode,
   },
@@ -100,7 +105,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   conformance: {
     about: 'raw requests through the balancer, and through other proxies beside it',
-    command: 'npx tsx scripts/conformance.ts --against',
+    command: 'npx tsx scripts/checks/conformance.ts --against',
     needs: ['nginx', 'haproxy'],
   },
   systemd: {
@@ -122,7 +127,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
   careful: {
     about: 'the retries in the careful lane',
-    command: `LIMPET_LANE=careful ${vitest} test/retries/`,
+    command: `LIMPET_LANE=careful ${vitest} test/failover/retries/`,
     isVitest: true,
     node: deployedNode,
   },

@@ -7,7 +7,7 @@ import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/c
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const accountsApp = fileURLToPath(new URL('../fixtures/accounts-app.mjs', import.meta.url));
+const accountsApp = fileURLToPath(new URL('../apps/cases/accounts-app.mjs', import.meta.url));
 const modules = fileURLToPath(new URL('../../node_modules', import.meta.url));
 
 const warningsOf = ({ events }: SpawnedCluster): string[] =>

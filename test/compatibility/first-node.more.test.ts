@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 
-const app = fileURLToPath(new URL('../fixtures/first-run-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/first-run-app.mjs', import.meta.url));
 const startsOf = ({ folder }: SpawnedCluster): readonly string[] =>
   readFileSync(join(folder, 'starts'), 'utf8').trimEnd().split('\n');
 

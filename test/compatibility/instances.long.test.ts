@@ -4,7 +4,7 @@ import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/instance-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/instance-app.mjs', import.meta.url));
 
 interface Seen {
   readonly node: string;

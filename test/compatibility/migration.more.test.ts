@@ -2,7 +2,7 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { io, type Socket } from 'socket.io-client';
 import { expect, test } from 'vitest';
-import { repositoryRoot } from '../house/tree.ts';
+import { repositoryRoot } from '../repository/tree.ts';
 import { Client } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 

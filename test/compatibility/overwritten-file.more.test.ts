@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/file-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/file-app.mjs', import.meta.url));
 const told = ({ events }: SpawnedCluster) =>
   events.filter(({ msg }) => String(msg).includes('written by several processes'));
 

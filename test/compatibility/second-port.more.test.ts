@@ -9,7 +9,7 @@ import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/two-ports-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/two-ports-app.mjs', import.meta.url));
 
 /** What the other end says first; empty when nobody listens. */
 async function greeting(port: number): Promise<string> {

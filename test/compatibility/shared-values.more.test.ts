@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
-import { repositoryRoot } from '../house/tree.ts';
+import { repositoryRoot } from '../repository/tree.ts';
 import { fetchOnce } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';

@@ -6,7 +6,7 @@ import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/failing-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/failing-app.mjs', import.meta.url));
 
 interface Visit {
   readonly pid: number;

@@ -8,7 +8,7 @@ import { useRealTimes } from '../support/failure-times.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../fixtures/faulty-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/faulty-app.mjs', import.meta.url));
 let cluster: SpawnedCluster;
 
 const deaths = () => cluster.events.filter(({ event }) => event === 'died').length;

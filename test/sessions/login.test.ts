@@ -6,7 +6,7 @@ import { endClusters, type SpawnedCluster, startClusterForFile } from '../suppor
 const idHeader = 'X-Session-Id';
 let cluster: SpawnedCluster;
 beforeAll(async () => {
-  const app = fileURLToPath(new URL('../fixtures/login-app.mjs', import.meta.url));
+  const app = fileURLToPath(new URL('../apps/cases/login-app.mjs', import.meta.url));
   cluster = await startClusterForFile({ app, flags: ['--session-header', idHeader, '--replayable', 'POST /click'] });
 });
 afterAll(() => endClusters());

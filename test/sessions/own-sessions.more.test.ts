@@ -5,7 +5,7 @@ import { Client, fetchOnce, keptConnections } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 
-const app = fileURLToPath(new URL('../fixtures/own-sessions-app.mjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/cases/own-sessions-app.mjs', import.meta.url));
 const all = ['n1', 'n2', 'n3'];
 let cluster: SpawnedCluster;
 

@@ -5,7 +5,7 @@ import { spanOf } from '../support/wait-until.ts';
 
 const [idleMs, absoluteMs] = [2_000, 5_000];
 
-// That a session lives for as long as it should is tested with a clock of its own, in test/session-log/failover.test.ts.
+// That a session lives for as long as it should is tested with a clock of its own, in test/sessions/log/failover.test.ts.
 test('serves no session past its idle limit or its absolute limit, also after a death', async () => {
   const cluster = await startCluster({ nodes: 2, flags: ['--idle', `${idleMs}ms`, '--absolute', `${absoluteMs}ms`] });
   const [busy, idle] = [new Client(cluster.url), new Client(cluster.url)];

@@ -9,7 +9,7 @@ const fileOf = (name: string): string => fileURLToPath(new URL(name, import.meta
 
 /** Three versions of an app, each of a higher schema: v2 comes and is rolled back, then v3 comes. */
 async function changeVersions(store: string): Promise<void> {
-  const app = fileOf('../fixtures/schema-app.mjs');
+  const app = fileOf('../apps/cases/schema-app.mjs');
   const cluster = await startCluster({ app, nodes: 2, flags: ['--store', store] });
   const old = new Client(cluster.url);
   const fresh = new Client(cluster.url);

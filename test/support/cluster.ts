@@ -14,7 +14,7 @@ import { hangMs, spanOf, statusEveryMs, waitUntil } from './wait-until.ts';
 
 /** The command as its users run it. */
 export const limpetBin = fileURLToPath(new URL('../../packages/limpet/bin/limpet.js', import.meta.url));
-export const counterApp = fileURLToPath(new URL('../fixtures/counter-app.mjs', import.meta.url));
+export const counterApp = fileURLToPath(new URL('../apps/counter-app.mjs', import.meta.url));
 
 export interface SpawnedClusterOptions {
   /** Null starts no app, only the pools of a configuration file. */

@@ -6,7 +6,7 @@ import { renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { formatCommand } from '../../../packages/limpet/dist/command/line/shell-line.js';
+import { formatCommand } from '../../../packages/limpet/dist/base/line/shell-line.js';
 import { nginxArguments, nginxFile, stopProcess } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { reservePort } from '../../../packages/session/testing/ports.ts';

@@ -1,4 +1,4 @@
-// Runs the operations of test/adapters/store-model on eight unchanged memory stores: in requests, sockets and timers.
+// Runs the operations of test/sessions/adapters/store-model on eight unchanged memory stores: in requests, sockets and timers.
 const http = require('node:http');
 const express = require('express');
 const session = require('express-session');

@@ -7,8 +7,8 @@ import { Client } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, startClusterForFile } from '../../support/cluster.ts';
 import { hangMs, waitUntil } from '../../support/wait-until.ts';
 
-const socketIoApp = fileURLToPath(new URL('../../fixtures/socketio-app.mjs', import.meta.url));
-const bareUpgradeApp = fileURLToPath(new URL('../../fixtures/bare-upgrade-app.mjs', import.meta.url));
+const socketIoApp = fileURLToPath(new URL('../../apps/cases/socketio-app.mjs', import.meta.url));
+const bareUpgradeApp = fileURLToPath(new URL('../../apps/cases/bare-upgrade-app.mjs', import.meta.url));
 const handshakeHead = [
   'GET /echo HTTP/1.1',
   'Host: a',

@@ -1,6 +1,6 @@
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { repositoryRoot } from '../../house/tree.ts';
+import { repositoryRoot } from '../../repository/tree.ts';
 import {
   type SpawnedCluster,
   type SpawnedClusterOptions,

@@ -1,8 +1,8 @@
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { repositoryRoot } from '../../house/tree.ts';
-import { writeFiles } from '../../package/tarball.ts';
+import { writeFiles } from '../../external/package/tarball.ts';
+import { repositoryRoot } from '../../repository/tree.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../../support/cluster.ts';
 import { readToolRow } from './manual-tests.ts';
 import { limpet, writeShop } from './shop.ts';

@@ -1,4 +1,4 @@
-import { readPage } from '../../package/manual-code.ts';
+import { readPage } from '../../external/package/manual-code.ts';
 
 /** The row of a tool in the manual's table of tests: its command, and the line for the owner's files. */
 export function readToolRow(tool: string): { readonly command: string; readonly line: string } {

@@ -2,7 +2,7 @@ import { appendFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { hasProgram, startRedis } from '../../../packages/session/testing/server.ts';
-import { forTest, urlOf } from '../../stores/servers.ts';
+import { forTest, urlOf } from '../../sessions/stores/servers.ts';
 import { fetchOnce } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { operate } from '../../support/operate.ts';

@@ -34,7 +34,7 @@ export const heldElsewhere: readonly HeldElsewhere[] = [
     rule: 'handover',
     what: 'that new requests wait for those at the former primary',
     why: 'without the wait a forwarded change is refused, which no invariant forbids',
-    tests: ['test/transcripts/former-primary-returns.txt'],
+    tests: ['test/sim/transcripts/former-primary-returns.txt'],
   },
   {
     rule: 'death',
@@ -46,6 +46,9 @@ export const heldElsewhere: readonly HeldElsewhere[] = [
     rule: 'supervisor',
     what: 'the listening socket that outlives a balancer',
     why: 'its queue is the kernel’s',
-    tests: ['test/takeover/balancer-kill.long.test.ts', 'packages/supervisor/src/processes/bind-port.test.ts'],
+    tests: [
+      'test/failover/supervisor/balancer-kill.long.test.ts',
+      'packages/supervisor/src/processes/bind-port.test.ts',
+    ],
   },
 ];

@@ -1,6 +1,6 @@
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { repositoryRoot } from '../../house/tree.ts';
+import { repositoryRoot } from '../../repository/tree.ts';
 import { counterApp, limpetBin, temporaryFolder } from '../cluster.ts';
 
 /** Waits for the cluster to settle, so that the next command sees the result of the last one. */

@@ -65,28 +65,28 @@ const firstSteps = [
   `npx autocannon -d 5 -H "Cookie: $(curl -si http://127.0.0.1:8080/ | grep -o 'connect.sid=[^;]*')" http://127.0.0.1:8080/`,
 ];
 
-/** Commands that `test/package/page-commands.long.test.ts` skips, each with the file that runs it. */
+/** Commands that `test/external/package/page-commands.long.test.ts` skips, each with the file that runs it. */
 export const ranElsewhere: { readonly [command: string]: string } = {
-  ...Object.fromEntries(serverSteps.map((command) => [command, 'test/service/manual.long.test.ts'])),
-  ...Object.fromEntries(backupSteps.map((command) => [command, 'test/service/backup.long.test.ts'])),
+  ...Object.fromEntries(serverSteps.map((command) => [command, 'test/external/service/manual.long.test.ts'])),
+  ...Object.fromEntries(backupSteps.map((command) => [command, 'test/external/service/backup.long.test.ts'])),
   'npm ci': '.ci/run',
   'npm test': parts,
   'NODE_OPTIONS=--require=$PWD/test/fixtures/platforms/as-macos.cjs npm test': parts,
   'npm run test:all': '.ci/run',
   'npm run test:all -- backends': '.ci/run',
-  ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.more.test.ts'])),
-  'npm install ./limpet-2.0.0.tgz express express-session': 'test/package/package.long.test.ts',
-  'npx limpet start app.mjs --nodes 4': 'test/package/package.long.test.ts',
-  'npm run drill -- --seed 11 --kills 10': 'test/tools/drill.long.test.ts',
+  ...Object.fromEntries(firstSteps.map((command) => [command, 'test/demo/quick-start.more.test.ts'])),
+  'npm install ./limpet-2.0.0.tgz express express-session': 'test/external/package/package.long.test.ts',
+  'npx limpet start app.mjs --nodes 4': 'test/external/package/package.long.test.ts',
+  'npm run drill -- --seed 11 --kills 10': 'test/demo/drill.long.test.ts',
   'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.long.test.ts':
     'test/http/parsing/fuzz.long.test.ts',
-  'limpet canary link --to shop/v2': 'test/upstreams/pool-versions.long.test.ts',
-  'limpet canary recall shop/v2': 'test/upstreams/pool-versions.long.test.ts',
-  'limpet canary link --to home': 'test/upstreams/pool-versions.long.test.ts',
-  'limpet drain n1 --within 2h': 'test/upstreams/upstream-health.long.test.ts',
-  'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/stores/redis.more.test.ts',
+  'limpet canary link --to shop/v2': 'test/balancing/pools/pool-versions.long.test.ts',
+  'limpet canary recall shop/v2': 'test/balancing/pools/pool-versions.long.test.ts',
+  'limpet canary link --to home': 'test/balancing/pools/pool-versions.long.test.ts',
+  'limpet drain n1 --within 2h': 'test/balancing/pools/upstream-health.long.test.ts',
+  'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/sessions/stores/redis.more.test.ts',
   'npx limpet start app.mjs --nodes 4 --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.1.0/24 --all-machines':
-    'test/stores/two-clusters.long.test.ts',
+    'test/sessions/stores/two-clusters.long.test.ts',
 };
 
 /** Commands that no test runs, with the reason. */

@@ -1,4 +1,4 @@
-import { readTree, repositoryRoot } from '../../house/tree.ts';
+import { readTree, repositoryRoot } from '../../repository/tree.ts';
 
 /** A block of shell commands on a page. */
 export interface CommandBlock {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { repositoryRoot } from '../../house/tree.ts';
+import { repositoryRoot } from '../../repository/tree.ts';
 
 const readme = readFileSync(join(repositoryRoot, 'README.md'), 'utf8');
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { tableUnder } from '../../house/markdown.ts';
-import { repositoryRoot } from '../../house/tree.ts';
+import { tableUnder } from '../../repository/markdown.ts';
+import { repositoryRoot } from '../../repository/tree.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../cluster.ts';
 import { runCommand } from '../command.ts';
 

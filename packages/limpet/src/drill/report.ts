@@ -1,5 +1,5 @@
-import { formatMarkdownTable } from '../command/terminal/layout.ts';
-import { count, formatWhole as whole } from '../command/terminal/units.ts';
+import { formatMarkdownTable } from '../base/terminal/layout.ts';
+import { count, formatWhole as whole } from '../base/terminal/units.ts';
 import type { Percentiles } from './counters.ts';
 import { faultTable } from './fault-kinds.ts';
 import type { FaultRecord } from './faults.ts';

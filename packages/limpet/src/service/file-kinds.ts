@@ -1,6 +1,6 @@
 import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-import { foldersFrom } from '../command/app/app-file.ts';
+import { foldersFrom } from '../base/app/app-file.ts';
 import { statOf } from './changes.ts';
 
 /* Judges what is data, by the name, the place and the first bytes of a file. The install and a push both ask here. */

@@ -10,8 +10,8 @@ import {
   resolveOptions,
 } from '@limpet/config';
 import { LimpetError, shellWord } from '@limpet/core';
-import { foldersFrom } from '../command/app/app-file.ts';
-import { clientOptions, findRunDir, type Invocation } from '../command/line/command.ts';
+import { foldersFrom } from '../base/app/app-file.ts';
+import { clientOptions, findRunDir, type Invocation } from '../base/line/command.ts';
 import { findServiceAt, onlyService, readServices, type Service, userOf } from './installed-services.ts';
 import { type Account, accountOf, canChangeUser, findAccount, isRoot, serviceError } from './machine.ts';
 

@@ -1,7 +1,7 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
-import { formatCommand } from '../command/line/shell-line.ts';
+import { formatCommand } from '../base/line/shell-line.ts';
 import { FileCallRedirect } from './user-process.ts';
 
 export interface Account {

@@ -2,7 +2,7 @@ import { readdirSync, readlinkSync, rmdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { findUntrusted } from '@limpet/config';
 import { printable } from '@limpet/core';
-import { formatCommand } from '../command/line/shell-line.ts';
+import { formatCommand } from '../base/line/shell-line.ts';
 import { canWrite, findClosed, giveTo, letRead, may } from './access.ts';
 import {
   envFilePattern,

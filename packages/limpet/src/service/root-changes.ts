@@ -20,7 +20,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { findUntrusted } from '@limpet/config';
-import { foldersFrom } from '../command/app/app-file.ts';
+import { foldersFrom } from '../base/app/app-file.ts';
 import { type Changes, statOf } from './changes.ts';
 import { type Account, asUser, runProgram, serviceError } from './machine.ts';
 

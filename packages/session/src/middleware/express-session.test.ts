@@ -5,7 +5,7 @@ import { Harness } from '../request/request-harness.test-suite.ts';
 import { type AppHandler, count, serve } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
 
-/** Behaviour of express-session that no other test covers (test/conformance/express-session.md). */
+/** Behaviour of express-session that no other test covers (test/repository/express-session.md). */
 
 describe('responses, as in express-session', () => {
   const endings: readonly (readonly [string, AppHandler, string])[] = [

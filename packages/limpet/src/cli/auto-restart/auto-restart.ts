@@ -1,6 +1,6 @@
 import { formatSize, type ResolvedOptions } from '@limpet/config';
 import type { Cluster, NodeStatus, Status } from '@limpet/supervisor';
-import { messageOf } from '../../command/terminal/units.ts';
+import { messageOf } from '../../base/terminal/units.ts';
 import { AppWatch } from './watch-app.ts';
 
 const sampleMs = 1_000;

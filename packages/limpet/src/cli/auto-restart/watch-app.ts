@@ -5,8 +5,8 @@ import { dirname, extname, join, relative } from 'node:path';
 import type { Settings } from '@limpet/config';
 import { attempt, type LoadedFile, loadedFilesName } from '@limpet/core';
 import type { Cluster } from '@limpet/supervisor';
-import { findPackageFolder } from '../../command/app/app-file.ts';
-import { count, messageOf } from '../../command/terminal/units.ts';
+import { findPackageFolder } from '../../base/app/app-file.ts';
+import { count, messageOf } from '../../base/terminal/units.ts';
 import { FileWatch, isSettings, readLoadedFiles } from './file-watch.ts';
 
 /** Maximum files checked. A build changes hundreds, but its compiler has already checked them. */

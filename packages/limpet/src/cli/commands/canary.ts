@@ -10,9 +10,9 @@ import {
   jsonFlag,
   printResult,
   usageError,
-} from '../../command/line/command.ts';
-import { readDestination, readFlag, readPercent, readVersion, versionFlags } from '../../command/line/flag-values.ts';
-import { runToCompletion } from '../../command/line/long-running-command.ts';
+} from '../../base/line/command.ts';
+import { readDestination, readFlag, readPercent, readVersion, versionFlags } from '../../base/line/flag-values.ts';
+import { runToCompletion } from '../../base/line/long-running-command.ts';
 import { formatPoolVersions, formatVersions } from '../output/format-pools.ts';
 import { runDeploy } from './deploy.ts';
 

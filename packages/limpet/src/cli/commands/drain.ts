@@ -1,8 +1,8 @@
 import { duration } from '@limpet/config';
 import { verdicts } from '@limpet/core';
-import { clientCommand, flag, jsonFlag } from '../../command/line/command.ts';
-import { findUpstream, readFlag, readTarget } from '../../command/line/flag-values.ts';
-import { describeLeaving, describeMove, runToCompletion } from '../../command/line/long-running-command.ts';
+import { clientCommand, flag, jsonFlag } from '../../base/line/command.ts';
+import { findUpstream, readFlag, readTarget } from '../../base/line/flag-values.ts';
+import { describeLeaving, describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
 import { describeDrain } from '../output/format-pools.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);

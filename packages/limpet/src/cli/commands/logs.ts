@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { didYouMean, LimpetError } from '@limpet/core';
-import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '../../command/line/command.ts';
-import { adviseWord } from '../../command/line/other-spellings.ts';
+import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '../../base/line/command.ts';
+import { adviseWord } from '../../base/line/other-spellings.ts';
 import {
   formatOutputEntry,
   type OutputEntry,
   parseJsonLine,
   parseOutputEntry,
-} from '../../command/terminal/log-entries.ts';
+} from '../../base/terminal/log-entries.ts';
 
 /** Polling interval for `-f`. */
 const pollMs = 100;

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { verdicts } from '@limpet/core';
-import { foldersFrom } from '../../command/app/app-file.ts';
+import { foldersFrom } from '../../base/app/app-file.ts';
 import {
   clientCommand,
   connect,
@@ -11,8 +11,8 @@ import {
   jsonFlag,
   printResult,
   usageError,
-} from '../../command/line/command.ts';
-import { runToCompletion } from '../../command/line/long-running-command.ts';
+} from '../../base/line/command.ts';
+import { runToCompletion } from '../../base/line/long-running-command.ts';
 import { realOf } from '../../service/changes.ts';
 import { readServices, stateFolderOf } from '../../service/installed-services.ts';
 import { serviceError } from '../../service/machine.ts';

@@ -1,9 +1,9 @@
 import { type AffinitySource, defaultPool, nodePool } from '@limpet/core';
 import type { FollowedSession, WhyPinned, WhyResult } from '@limpet/supervisor';
-import { clientCommand, connect, flag, jsonFlag, printResult } from '../../command/line/command.ts';
-import { readSecretArgument, sessionIdAdvice } from '../../command/line/flag-values.ts';
-import { formatTable } from '../../command/terminal/layout.ts';
-import { ago, count, formatWhole } from '../../command/terminal/units.ts';
+import { clientCommand, connect, flag, jsonFlag, printResult } from '../../base/line/command.ts';
+import { readSecretArgument, sessionIdAdvice } from '../../base/line/flag-values.ts';
+import { formatTable } from '../../base/terminal/layout.ts';
+import { ago, count, formatWhole } from '../../base/terminal/units.ts';
 import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
 
 const noSessionCreated =

@@ -1,9 +1,9 @@
 import { get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Happening, Snapshot, Status } from '@limpet/supervisor';
-import { type Ask, clientCommand, connect, usageError } from '../../command/line/command.ts';
-import type { Screen } from '../../command/terminal/screen.ts';
-import { count, messageOf } from '../../command/terminal/units.ts';
+import { type Ask, clientCommand, connect, usageError } from '../../base/line/command.ts';
+import type { Screen } from '../../base/terminal/screen.ts';
+import { count, messageOf } from '../../base/terminal/units.ts';
 import { formatTop } from '../top/frame.ts';
 import { Terminal } from '../top/terminal.ts';
 

@@ -1,10 +1,10 @@
 import { type LimpetError, type LogLevel, printable, unreachable } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { wrap } from '../../command/terminal/layout.ts';
-import type { LineWriter } from '../../command/terminal/line-writer.ts';
-import { formatOutput } from '../../command/terminal/log-entries.ts';
-import { formatError, ProgressLine, type Screen } from '../../command/terminal/screen.ts';
-import { ms } from '../../command/terminal/units.ts';
+import { wrap } from '../../base/terminal/layout.ts';
+import type { LineWriter } from '../../base/terminal/line-writer.ts';
+import { formatOutput } from '../../base/terminal/log-entries.ts';
+import { formatError, ProgressLine, type Screen } from '../../base/terminal/screen.ts';
+import { ms } from '../../base/terminal/units.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import {
   formatBriefReason,

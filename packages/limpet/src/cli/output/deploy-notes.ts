@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
 import type { Status, VersionStatus } from '@limpet/supervisor';
-import { formatCommand } from '../../command/line/shell-line.ts';
-import { count } from '../../command/terminal/units.ts';
+import { formatCommand } from '../../base/line/shell-line.ts';
+import { count } from '../../base/terminal/units.ts';
 import { realOf } from '../../service/changes.ts';
 
 // What the end of a deploy tells the owner, besides its result.

@@ -1,6 +1,6 @@
 import type { HeaviestResult, NodeStatus, Status } from '@limpet/supervisor';
-import { formatTable } from '../../command/terminal/layout.ts';
-import { formatBytes, formatShare, formatWhole } from '../../command/terminal/units.ts';
+import { formatTable } from '../../base/terminal/layout.ts';
+import { formatBytes, formatShare, formatWhole } from '../../base/terminal/units.ts';
 
 type NodeSessionsRow = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
 

@@ -2,7 +2,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { LineWriter } from '../../command/terminal/line-writer.ts';
+import { LineWriter } from '../../base/terminal/line-writer.ts';
 import type { ClusterLog, StartFacts } from './cluster-log.ts';
 import { withPriorities } from './journal-log.ts';
 import { openJsonLog } from './json-log.ts';

@@ -1,7 +1,7 @@
 import type { LogLevel } from '@limpet/core';
-import { priorityPrefixes } from '../../command/terminal/journal.ts';
-import type { LineWriter } from '../../command/terminal/line-writer.ts';
-import { type OutputEntry, parseOutputEntry } from '../../command/terminal/log-entries.ts';
+import { priorityPrefixes } from '../../base/terminal/journal.ts';
+import type { LineWriter } from '../../base/terminal/line-writer.ts';
+import { type OutputEntry, parseOutputEntry } from '../../base/terminal/log-entries.ts';
 import { type ClusterLog, levelOf } from './cluster-log.ts';
 
 /** An app that is written for the journal begins a line with its priority. */

@@ -1,4 +1,4 @@
-import type { LineWriter } from '../../command/terminal/line-writer.ts';
+import type { LineWriter } from '../../base/terminal/line-writer.ts';
 import type { ClusterLog } from './cluster-log.ts';
 
 /** How a worker begins what it says itself. */

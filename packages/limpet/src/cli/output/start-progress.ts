@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
 import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
-import { count, formatAge, formatTimeLeft } from '../../command/terminal/units.ts';
+import { count, formatAge, formatTimeLeft } from '../../base/terminal/units.ts';
 import { countNodes } from './format-banner.ts';
 
 /** A start that takes longer prints its progress. */

@@ -13,8 +13,8 @@ import {
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import { preloadEntry } from '@limpet/worker/entry';
-import type { AppCommand } from '../../command/app/app-command.ts';
-import { chooseInstallation, ownInstallation } from '../../command/app/installation.ts';
+import type { AppCommand } from '../../base/app/app-command.ts';
+import { chooseInstallation, ownInstallation } from '../../base/app/installation.ts';
 import { packageFiles } from '../../package-files.ts';
 
 export interface StartRequest {

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import type { Invocation } from '../../command/line/command.ts';
+import type { Invocation } from '../../base/line/command.ts';
 
 type Environment = Invocation['environment'];
 

@@ -1,8 +1,8 @@
 import { printable } from '@limpet/core';
 import type { Happening, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { fitLines, wrap } from '../../command/terminal/layout.ts';
-import type { Screen } from '../../command/terminal/screen.ts';
-import { count, formatAge, ms } from '../../command/terminal/units.ts';
+import { fitLines, wrap } from '../../base/terminal/layout.ts';
+import type { Screen } from '../../base/terminal/screen.ts';
+import { count, formatAge, ms } from '../../base/terminal/units.ts';
 import { formatPools } from '../output/format-pools.ts';
 
 type SpanStyle = Parameters<Screen['paint']>[0];

@@ -1,7 +1,7 @@
 import { LimpetError } from '@limpet/core';
-import { startRunner, type TestCommand } from '../../command/deploy-test/test-runner.ts';
-import type { Invocation } from '../../command/line/command.ts';
-import { readVersion } from '../../command/line/flag-values.ts';
+import { startRunner, type TestCommand } from '../../base/deploy-test/test-runner.ts';
+import type { Invocation } from '../../base/line/command.ts';
+import { readVersion } from '../../base/line/flag-values.ts';
 import { endSignals } from './push-lock.ts';
 import type { PushSite } from './site.ts';
 
@@ -31,7 +31,7 @@ export async function testRelease(
     const program = { ...fresh.program, release: { link: site.current, folder: release } };
     const body = { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !environment.OVER, keepMs: null };
     // It is imported late, because only a test needs http-proxy.
-    const { testVersion } = await import('../../command/deploy-test/test-version.ts');
+    const { testVersion } = await import('../../base/deploy-test/test-version.ts');
     if ((await testVersion(call, body, { runner, timeoutMs })) !== null) return true;
     say('Nothing was deployed: the test has failed.');
   } catch (error) {

@@ -1,0 +1,38 @@
+// Figures of this machine, printed as tables; not a test. `npm run bench [-- <part> ... --node <program>]`; `parts` below has the names.
+// All processes are real, started by `limpet start`; processor time is read from /proc.
+import { spawnSync } from 'node:child_process';
+import { parseArgs } from 'node:util';
+import { tsImport } from 'tsx/esm/api';
+import { benchAfterKill } from './after-kill.mjs';
+import { benchCrowd } from './crowds/crowd.mjs';
+import { benchExpress } from './express.mjs';
+import { benchSessionLog } from './session-log.mjs';
+import { benchFirstVisit, benchPage } from './site/page.mjs';
+import { benchQuiet } from './stacks/quiet.mjs';
+import { benchWrite } from './stacks/write.mjs';
+
+/** A benchmark stays only while a page cites its figures, or while it guards the path of every request. */
+const parts = {
+  page: benchPage,
+  'first-visit': benchFirstVisit,
+  write: benchWrite,
+  express: benchExpress,
+  // These two import the helpers of the tests, which are TypeScript.
+  upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),
+  survival: async () => (await tsImport('./survival/survival.mjs', import.meta.url)).benchSurvival(),
+  'after-kill': benchAfterKill,
+  crowd: benchCrowd,
+  quiet: benchQuiet,
+  'session-log': benchSessionLog,
+};
+const { values, positionals: wanted } = parseArgs({ options: { node: { type: 'string' } }, allowPositionals: true });
+// Every process of a benchmark is started with this process's Node.
+if (values.node !== undefined)
+  process.exit(spawnSync(values.node, [process.argv[1], ...wanted], { stdio: 'inherit' }).status ?? 1);
+for (const name of wanted.length > 0 ? wanted : Object.keys(parts)) {
+  if (!(name in parts)) {
+    console.error(`no such part: ${name}; there are ${Object.keys(parts).join(', ')}`);
+    process.exit(2);
+  }
+  await parts[name]();
+}

@@ -1,0 +1,54 @@
+// Writes packages/limpet/LICENCES.md from package-lock.json; test/repository/licences-page.test.ts compares.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+const fileOf = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+
+/** The runtime dependencies of limpet, including indirect ones, with their licences. `packages` comes from the lock file. */
+export function dependenciesOf(packages) {
+  const found = new Map();
+  const visit = (folder) => {
+    for (const name of Object.keys(packages[folder].dependencies ?? {})) {
+      const place = find(packages, folder, name);
+      if (packages[place].link) visit(packages[place].resolved);
+      else if (!found.has(place)) {
+        found.set(place, { name: packages[place].name ?? name, licence: packages[place].license ?? 'none stated' });
+        visit(place);
+      }
+    }
+  };
+  visit('packages/limpet');
+  return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Resolves as Node does: beside the dependent package first, then in the parent folders. */
+function find(packages, folder, name) {
+  for (let at = folder; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
+    const place = `${at === '' ? '' : `${at}/`}node_modules/${name}`;
+    if (packages[place]) return place;
+    if (at === '') throw new Error(`package-lock.json does not say where ${folder} finds ${name}`);
+  }
+}
+
+export const readLock = () => JSON.parse(readFileSync(fileOf('package-lock.json'), 'utf8')).packages;
+
+export function licencesPage(packages) {
+  const rows = dependenciesOf(packages).map(
+    ({ name, licence }) => `| [${name}](https://www.npmjs.com/package/${name}) | ${licence} |`,
+  );
+  return `# Licences
+
+Limpet is under the [MIT licence](../../LICENSE). With it come these ${rows.length} packages; the page is written by \`npm run docs\`, and a test
+compares it and refuses a licence that asks for more than to be named.
+
+| package | licence |
+|---|---|
+${rows.join('\n')}
+
+What the dashboard is built from, Preact and a typeface (OFL-1.1) among it, has its licences beside it in the package, in
+\`node_modules/limpet/packages/dashboard/dist/\`.
+`;
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url))
+  writeFileSync(fileOf('packages/limpet/LICENCES.md'), licencesPage(readLock()));

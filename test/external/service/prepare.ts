@@ -1,0 +1,109 @@
+import { createHash } from 'node:crypto';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestProject } from 'vitest/node';
+import { repositoryRoot } from '../../repository/tree.ts';
+import { registryEnv, runCommand } from '../../support/command.ts';
+import { readmeApp } from '../../support/docs/readme-app.ts';
+
+/* What all hosts have in common. It is made once for a run, or once for all runs if it does not depend on the source. */
+
+export const hostScript = join(repositoryRoot, 'scripts/checks/test-host.sh');
+export const version: string = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version;
+export const tarballName = `limpet-${version}.tgz`;
+/** What shop.mjs and chat.mjs need besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
+export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
+/** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
+export const setupMs = 20 * 60_000;
+
+/** Outside the clone, because `npm ci` would delete it. Each file is named after all that it is made from. */
+const cache = join(homedir(), '.cache/limpet-tests');
+/** The tarballs of earlier releases in `/srv`, with their commits. `former` is the last without `limpet service`. */
+const earlierReleases = {
+  former: '6861805b',
+  '0.2.0': '41f231de',
+  '0.3.0': '8793bb1c',
+  '0.4.0': 'bbbc6b5e',
+  '0.5.0': '9adb969d',
+  '0.6.0': '74a0382d',
+  '0.7.0': '3ba5b254',
+  '0.8.0': '0ed69b3b',
+  '0.9.0': 'eecf9c2f',
+  '0.10.0': 'f2c3ccb0',
+  '1.0.0': '0869cfcc',
+};
+
+/** Runs a line for bash on this machine, with `args` as `$1` and so on. */
+export async function runOnMachine(line: string, folder: string, ...args: string[]): Promise<string> {
+  const options = { folder, env: registryEnv, timeoutMs: setupMs };
+  const { code, stdout, stderr } = await runCommand('bash', ['-ec', line, '-', ...args], options);
+  if (code !== 0) throw new Error(`${line}\nexit code ${code}\n${stdout.slice(-2_000)}\n${stderr.slice(-4_000)}`);
+  return stdout.trim();
+}
+
+/** Makes `$file` with a line for bash, once for all runs. Others that need it meanwhile wait. */
+async function cached(name: string, line: string, folder: string, ...args: string[]): Promise<string> {
+  const file = join(cache, name);
+  mkdirSync(cache, { recursive: true });
+  const once = 'file=$1; shift; exec 9>"$file.lock"; flock 9; test ! -e "$file" || exit 0';
+  await runOnMachine(`${once}; ${line}`, folder, file, ...args);
+  return file;
+}
+
+/** The tar file of a Debian. */
+export function imageOf(suite: string): Promise<string> {
+  const digest = createHash('sha256').update(readFileSync(hostScript)).digest('hex').slice(0, 12);
+  return cached(`test-host-${suite}${digest}.tar`, '"$1" image "$file" "$2"', tmpdir(), hostScript, suite);
+}
+
+const buildRelease = (folder: string, commit: string): Promise<string> =>
+  cached(
+    `limpet-${commit}.tgz`,
+    'mkdir "$2" && cd "$2" && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$file"',
+    folder,
+    repositoryRoot,
+    commit,
+  );
+
+/** Writes the files that each host gets into `folder/files`. */
+export async function writeFiles(folder: string): Promise<string> {
+  const files = join(folder, 'files');
+  const srv = join(files, 'srv');
+  for (const path of ['srv/shop', 'etc', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });
+  for (const [name, commit] of Object.entries(earlierReleases))
+    cpSync(await buildRelease(folder, commit), join(srv, `${name}.tgz`));
+  writeFileSync(join(srv, 'shop/app.mjs'), readmeApp);
+  cpSync(join(repositoryRoot, 'test/external/service/load.mjs'), join(srv, 'load.mjs'));
+  await runOnMachine('npm run --silent pack -- --out "$1"', repositoryRoot, join(srv, 'shop'));
+  // npm in a host finds all that it installs in this cache.
+  const fill =
+    'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
+  for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, old: 'former.tgz' }))
+    await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
+  const registry = await runOnMachine('npm config get registry', folder);
+  // Debian's npm reads the second file.
+  for (const file of ['usr/etc/npmrc', 'etc/npmrc'])
+    writeFileSync(join(files, file), `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
+  return files;
+}
+
+/** Vitest calls this once before the test files of this folder, and the function that it returns after them. */
+export async function setup(project: TestProject): Promise<() => void> {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-host-files-'));
+  const remove = (): void => rmSync(folder, { recursive: true, force: true });
+  try {
+    project.provide('hostFiles', await writeFiles(folder));
+  } catch (error) {
+    remove();
+    throw error;
+  }
+  return remove;
+}
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The folder whose content is copied to the root of each host. */
+    hostFiles: string;
+  }
+}

@@ -1,0 +1,391 @@
+import { cpSync, readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { findNode } from '../../../scripts/checks/programs.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { appAt } from './app.ts';
+import { acceptTerms, outside, renew, startAuthority } from './authority.ts';
+import { launchChromium } from './chromium.ts';
+import { TestHost } from './host.ts';
+import { setupMs, tarballName, version } from './prepare.ts';
+
+/* `limpet upgrade`. The services begin with 1.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
+
+const host = new TestHost();
+const former = '/srv/1.0.0.tgz';
+const installNew = `npm install /srv/shop/${tarballName}`;
+const ownNode = process.versions.node;
+const otherNode = ownNode.startsWith('24.') ? '22.3.0' : '24.16.0';
+
+/** As a package manager does. */
+const installNode = (file: string): Promise<string> =>
+  host.run(`cp ${file} /usr/bin/node.new\nmv /usr/bin/node.new /usr/bin/node`);
+const pidsOf = async (name: string): Promise<readonly string[]> =>
+  (await host.run(`cat /sys/fs/cgroup/system.slice/${name}.service/cgroup.procs`)).split('\n').sort();
+
+/** Runs the command, and expects that it leaves no old process, and no sign of a crash. Returns its output. */
+async function upgrade(name: string, flags = ''): Promise<string> {
+  const [before, since] = [await pidsOf(name), await host.run('date +%s.%N')];
+  const output = await host.run(`cd /var/lib/${name}\nlimpet upgrade ${flags}`);
+  expect((await pidsOf(name)).filter((pid) => before.includes(pid))).toEqual([]);
+  const journal = await host.run(`journalctl --sync\njournalctl -u ${name} --since @${since} -o cat`);
+  expect(journal).toContain('upgrade: all processes run');
+  expect(journal).not.toMatch(/Failed with|status=9|died/);
+  expect(await host.run(`systemctl show --value -p DropInPaths -p NeedDaemonReload ${name}`)).not.toMatch(/zz-|yes/);
+  return output;
+}
+
+beforeAll(async () => {
+  await host.boot();
+  await host.run('apt-get install -y certbot git');
+  host.addOwnNode('/srv/own-node');
+  cpSync(`${findNode(otherNode)}/node`, host.pathOf('/srv/other-node'));
+}, setupMs);
+afterAll(() => host.remove(), setupMs);
+
+describe('a site with --domain', () => {
+  const chat = appAt(host, '/srv/chat', 443);
+  const curl = 'curl -fsS -b ~/chat.jar -c ~/chat.jar';
+
+  test('fails no request of Chromium or curl, finishes a slow upload, and goes on renewing its certificate', async () => {
+    await host.run(`ip address add ${outside} dev lo\necho ${outside} chat.test >>/etc/hosts`);
+    await startAuthority(host);
+    await chat.create(former);
+    host.write('/srv/chat/app.mjs', readFileSync(new URL('chat.mjs', import.meta.url), 'utf8'));
+    const flags =
+      '--domain chat.test --preset production --admin-port 8091 --nodes 2 --drain-time 2s --stop-timeout 5m';
+    await chat.run(`${acceptTerms}\nnpx limpet service install app.mjs ${flags}\n${installNew}`);
+    expect(await host.run('limpet status')).toContain(`To change to Limpet ${version}, run: limpet upgrade`);
+
+    const browser = await launchChromium(host, 'chat');
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto('https://chat.test/');
+    await page.fill('[name=user]', 'ann');
+    await Promise.all([page.waitForEvent('load'), page.click('#in')]);
+    // Each answer has the user, and the number of that user's uploads.
+    const clicks = page.evaluate<string[]>(`(async () => {
+      const answers = [];
+      while (!window.isOver) {
+        answers.push(await fetch('/upload', { method: 'PUT', body: 'a' }).then((one) => one.text(), String));
+        await new Promise((resolve) => setTimeout(resolve, 50));
+      }
+      return answers;
+    })()`);
+    await host.run(`${curl} -d user=bob https://chat.test/in`);
+    const click = `${curl} -X PUT -d a https://chat.test/upload`;
+    const curls = host.run(`until [ -e /run/over ]; do ${click} 2>&1; echo; sleep 0.1; done`);
+    // It ends only when the new balancers accept.
+    const body = "until journalctl -u chat | grep 'new balancers accept'; do echo a; sleep 0.5; done; sleep 3";
+    const slow = host.run(`{ ${body}; } | curl -fsS -T - https://chat.test/upload`);
+    await host.until(`[ $(ss -Htn state established dport = :443 | wc -l) -ge 3 ]`);
+
+    try {
+      expect(await upgrade('chat')).toContain(
+        `from Limpet 1.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+      );
+      await upgrade('chat');
+    } finally {
+      await Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]);
+    }
+    expect(await slow).toMatch(/^undefined 1 /);
+    for (const [user, answers] of Object.entries({ ann: await clicks, bob: (await curls).split('\n') })) {
+      expect(answers.length).toBeGreaterThan(10);
+      expect(answers.map((one) => one.split(' ', 2).join(' '))).toEqual(answers.map((_, at) => `${user} ${at + 1}`));
+    }
+    const pids = await pidsOf('chat');
+    const hearsNewWorker = async (): Promise<boolean> => {
+      const news = await page.evaluate<string[]>('[heard.stream.at(-1), heard.socket.at(-1)]');
+      return news.every((one) => pids.some((pid) => one === `first ann ${pid}`));
+    };
+    await waitUntil(hearsNewWorker, { every: 200, what: 'the event stream and the WebSocket to reconnect' });
+    expect(await host.run('limpet status')).toMatch(/^(?!.*(?:warning|died)).*the upgrade from .* is complete/s);
+    await renew(host, 'chat');
+    await chat.run('limpet service uninstall');
+  });
+});
+
+describe('a service of 1.0.0 with --domain and pushes, and without --nodes', () => {
+  const wiki = appAt(host, '/srv/wiki', 443);
+  const visit = (): Promise<string> => host.run('curl -fsS -b ~/wiki.jar -c ~/wiki.jar https://wiki.test/');
+  const status = async () => JSON.parse(await wiki.run('limpet status --json'));
+  const countNodes = async (): Promise<number> => (await status()).versions[0].nodes.length;
+
+  test('keeps its four nodes through an upgrade, which says that the next start has one', async () => {
+    await host.run(`echo ${outside} wiki.test >>/etc/hosts`);
+    await wiki.create(former);
+    await wiki.run('npx limpet service install app.mjs --domain wiki.test --admin-port 8141 --git');
+    expect(await visit()).toBe('visit 1');
+    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
+    expect(await wiki.push(newLimpet)).toContain('serves all users');
+    const output = (await upgrade('wiki')).replace(/\s+/g, ' ');
+    expect(output).toMatch(/next start or reload changes --nodes from 4 to 1.*limpet service install --nodes 4/);
+    expect([await countNodes(), await visit()]).toEqual([4, 'visit 2']);
+  });
+
+  test('then goes on adopting on one node, and says so, through a restart, a push, a kill and an upgrade', async () => {
+    await wiki.run(`${installNew}\nnpx limpet service install\nsystemctl restart wiki`);
+    expect([await countNodes(), await visit()]).toEqual([1, 'visit 3']);
+    await host.until('journalctl -u wiki -p warning | grep "goes on adopting"');
+    expect(await host.run('systemctl cat wiki')).not.toContain('LIMPET_HANG');
+    const pushed = await wiki.push("sed -i 's/send(`visit /send(`second /' app.mjs", 'main', '', '');
+    expect([pushed, await visit()]).toEqual([expect.stringContaining('requests have waited'), 'second 4']);
+    await wiki.run(`limpet kill ${(await status()).versions[0].nodes[0]}`);
+    expect(await visit()).toBe('second 5');
+    await upgrade('wiki');
+    expect([await countNodes(), await visit()]).toEqual([1, 'second 6']);
+    await wiki.run('limpet service uninstall');
+  });
+});
+
+describe('a service with pushes and one balancer', () => {
+  const orders = appAt(host, '/srv/orders', 8100);
+  const underLoad = (act: () => Promise<unknown>): Promise<void> => host.underLoad('http://127.0.0.1:8100/', act);
+  const say = (word: string): string => `sed -i 's/send(\`[a-z]* /send(\`${word} /' app.mjs`;
+
+  test('is told to upgrade, and gets the Limpet of its last push', async () => {
+    await orders.create(former);
+    await orders.run(`${orders.install.replace('--nodes 1', '--nodes 2')} --git`);
+    expect(await orders.get('/')).toBe('visit 1');
+    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
+    expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
+    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+1\.0\.0.*limpet\s+upgrade/s);
+    await orders.run(installNew);
+    // The unit changes, so this also restarts the service.
+    await underLoad(() => orders.run('npx limpet service install'));
+    expect(await orders.run('limpet status')).not.toContain('warning');
+    await underLoad(() => upgrade('orders'));
+    expect(await orders.get('/')).toBe('second 2');
+  });
+
+  test('changes to another major version of Node in a second upgrade', async () => {
+    await installNode('/srv/other-node');
+    await underLoad(async () => {
+      const { status } = JSON.parse(await upgrade('orders', '--json'));
+      expect(status.upgrade).toEqual({
+        from: `Limpet ${version} on Node ${ownNode}`,
+        to: `Limpet ${version} on Node ${otherNode}`,
+        step: 'done',
+      });
+    });
+    for (const pid of await pidsOf('orders')) await host.run(`cmp /proc/${pid}/exe /srv/other-node`);
+    expect(await orders.get('/')).toBe('second 3');
+  });
+
+  test('then survives a kill, goes back to its previous release, takes a push, and reboots', async () => {
+    const { versions } = JSON.parse(await orders.run('limpet status --json'));
+    for (const node of versions[0].nodes) await orders.run(`limpet kill ${node}`);
+    expect(await orders.get('/')).toBe('second 4');
+    await orders.run('limpet rollback --previous');
+    expect(await orders.get('/')).toBe('visit 5');
+    expect(await orders.push(say('third'))).toContain('serves all users');
+    expect(await orders.get('/')).toBe('third 6');
+    await host.reboot();
+    expect(await orders.get('/')).toBe('third 7');
+  });
+
+  test('refuses an upgrade while a push builds, and lets that push finish', async () => {
+    const sign = '/var/lib/orders/building';
+    const push = orders.push(`npm pkg set scripts.build='touch ${sign}; while [ -e ${sign} ]; do sleep 0.1; done'`);
+    await Promise.race([push, host.until(`test -e ${sign}`)]);
+    const said = await orders.refusal('limpet upgrade').finally(() => host.run(`rm ${sign}`));
+    expect(said).toContain('a push or a rollback is under way');
+    expect(await push).toContain('serves all users');
+    expect(await orders.get('/')).toBe('third 8');
+    await installNode('/srv/own-node');
+    await orders.run('limpet service uninstall');
+  });
+});
+
+describe('a service of a login', () => {
+  const notes = appAt(host, '/srv/people/ann/notes', 8110);
+
+  test('is upgraded by root, with its only node, and not by the login', async () => {
+    await host.run('mkdir /srv/people\nuseradd -m -b /srv/people ann');
+    await notes.create(former);
+    await notes.run(`chown -R ann: .\n${notes.install} --user ann`);
+    expect(await notes.get('/')).toBe('visit 1');
+    await notes.run(`${installNew}\nchown -R ann: .`);
+    expect(await notes.refusal('runuser -u ann -- /usr/local/bin/limpet upgrade')).toContain('use sudo');
+    await host.underLoad('http://127.0.0.1:8110/', () => upgrade('notes'));
+    expect(await notes.get('/')).toBe('visit 2');
+    await notes.run('limpet service uninstall');
+  });
+});
+
+describe('a service in front of two upstreams', () => {
+  const front = appAt(host, '/srv/front', 8120);
+
+  test('keeps the pins that it has learned', async () => {
+    await front.create(former);
+    // Each has its sessions in its own memory, as a Tomcat has.
+    for (const port of [8125, 8126]) {
+      await host.run(`systemd-run --unit stand-in-${port} -E PORT=${port} -p WorkingDirectory=/srv/front node app.mjs`);
+      await host.until(`curl -fsS http://127.0.0.1:${port}/secret`);
+    }
+    const upstreams = '--upstream a=http://127.0.0.1:8125 --upstream b=http://127.0.0.1:8126';
+    await front.run(
+      `npx limpet service install ${upstreams} --stickiness 'learn;cookie=connect.sid' --port 8120 --admin-port 8121`,
+    );
+    const visitAll = (): Promise<string> =>
+      host.run(
+        'for user in {1..24}; do curl -fsS -b ~/user$user -c ~/user$user http://127.0.0.1:8120/; done | sort -u',
+      );
+    expect(await visitAll()).toBe('visit 1');
+    await front.run(installNew);
+    await host.underLoad('http://127.0.0.1:8120/', () => upgrade('front'));
+    expect(await visitAll()).toBe('visit 2');
+    await front.run('limpet service uninstall\nsystemctl stop stand-in-*');
+  });
+});
+
+describe('an upgrade that cannot go on', () => {
+  const blog = appAt(host, '/srv/blog', 8130);
+  const failure = async (): Promise<string> => (await blog.refusal('limpet upgrade')).replace(/\s+/g, ' ');
+  /** Also expects that every process has stayed. */
+  async function refusal(): Promise<string> {
+    const supervisor = 'systemctl show -p MainPID blog';
+    const [before, message] = [await host.run(supervisor), await failure()];
+    expect([await host.run(supervisor), message]).toEqual([before, expect.stringContaining('Nothing was changed')]);
+    return message;
+  }
+  let visits = 0;
+  const expectSession = async (): Promise<void> => expect(await blog.get('/')).toBe(`visit ${++visits}`);
+
+  test('changes nothing during a canary, a test or a deploy', async () => {
+    await blog.create(former);
+    await blog.run(
+      `echo '{}' >limpet.config.json\nnpx limpet service install app.mjs --nodes 2 --port 8130\n${installNew}`,
+    );
+    await expectSession();
+    await blog.run('limpet canary start app.mjs');
+    expect(await refusal()).toContain('the canary v2 runs');
+    await blog.run('limpet canary recall v2');
+    const deploy = blog.run(
+      "limpet deploy --over 10m --test 'touch /run/testing; until [ -e /run/tested ]; do sleep 0.2; done'",
+    );
+    const rolledBack = expect(deploy).rejects.toThrow('rolled back');
+    await host.until('test -e /run/testing');
+    expect(await refusal()).toContain('is being tested');
+    await host.run('touch /run/tested');
+    await host.until(`limpet status --json | grep '"rollout":{'`);
+    expect(await refusal()).toContain('users are moving from v1');
+    await blog.run('limpet rollback');
+    await rolledBack;
+  });
+
+  test('changes nothing for a Node that is too old, a Limpet of another contract, or a wrong setting', async () => {
+    host.write(
+      '/srv/old-node',
+      '#!/bin/sh\nexec /srv/own-node --import=\'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"18.20.0"})\' "$@"\n',
+    );
+    host.write(
+      '/etc/systemd/system/blog.service.d/override.conf',
+      '[Service]\nExecStart=\nExecStart=/srv/old-node -- /srv/blog/node_modules/limpet/bin/limpet.js start app.mjs\n',
+    );
+    await host.run('chmod 755 /srv/old-node');
+    expect(await refusal()).toMatch(/does not run with \/srv\/old-node: .* this is 18\.20\.0/);
+    await host.run('rm -r /etc/systemd/system/blog.service.d');
+
+    const setContract = (from: number, to: number) =>
+      host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
+    await setContract(3, 2);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 1\.0\.0\. Run: systemctl restart blog/);
+    await setContract(2, 3);
+
+    host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
+    expect(await refusal()).toContain('soon');
+    host.write('/srv/blog/limpet.config.json', '{}');
+  });
+
+  test('stops at a supervisor, a balancer or an app that does not start, and fails no request', async () => {
+    const balancer = '/srv/blog/node_modules/limpet/packages/limpet/bundle/balancer-main.js';
+    await host.underLoad('http://127.0.0.1:8130/', async () => {
+      host.write('/srv/blog/limpet.config.json', '{ "adminPort": 8130 }');
+      expect(await failure()).toMatch(/the new supervisor does not start.*8130.*go on serving/);
+      host.write('/srv/blog/limpet.config.json', '{}');
+      await host.until('systemctl is-active blog');
+
+      await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
+      expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
+      expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
+        /has stopped.*still runs Limpet 1\.0\.0/s,
+      );
+
+      await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);
+      expect(await failure()).toMatch(/does not start: Error: built for another Node.*go on serving/);
+    });
+    await expectSession();
+  });
+
+  test('works after the repair and after a Ctrl-C at each step, and names a setting that needs a restart', async () => {
+    await blog.run('cp /srv/blog.mjs app.mjs');
+    host.write('/srv/blog/limpet.config.json', '{ "balancers": 2, "deadline": "20s" }');
+    await host.underLoad('http://127.0.0.1:8130/', async () => {
+      for (const step of ['replacing the supervisor', 'balancers', 'left to restart']) {
+        const pressCtrlC = `until grep -qs '${step}' /run/tty; do sleep 0.05; done; printf '\\3'; sleep 1`;
+        await host.attempt(`rm -f /run/tty\n{ ${pressCtrlC}; } | script -qefc 'limpet upgrade' /run/tty`);
+        expect(await host.run('cat /run/tty')).not.toMatch(/has changed from|has new processes/);
+        await host.until('systemctl is-active blog');
+        expect(await host.run('find /run/systemd/system -name "zz-*"')).toBe('');
+      }
+      expect(await upgrade('blog')).toContain(
+        '--deadline: was 10s, now 20s; not applied until: systemctl restart blog',
+      );
+    });
+    await expectSession();
+  });
+});
+
+describe('an upgrade of a service that its owner has changed', () => {
+  const forum = appAt(host, '/srv/forum', 8150);
+  const supervisor = (): Promise<string> => host.run('systemctl show -p MainPID forum');
+  const override = (lines: string): void =>
+    host.write('/etc/systemd/system/forum.service.d/override.conf', `[Service]\n${lines}\n`);
+  const command = 'limpet upgrade --run-dir /var/lib/forum/limpet';
+  async function refusal(): Promise<string> {
+    const [before, message] = [await supervisor(), await forum.refusal(command)];
+    expect(await supervisor()).toBe(before);
+    return message.replace(/\s+/g, ' ');
+  }
+
+  test('keeps the supervisor for PrivateTmp, and for NODE_OPTIONS that Node refuses', async () => {
+    await forum.create();
+    const hang = "app.get('/hang', (_req, res) => res.write('begun'));";
+    await forum.run(`echo "${hang}" >>app.mjs\ncp app.mjs /srv/forum.mjs`);
+    override('PrivateTmp=yes');
+    await forum.run(`${forum.install.replace('--nodes 1', '--nodes 2')} --stop-timeout 2s --drain-time 1s`);
+    expect(await refusal()).toContain('has PrivateTmp');
+    override('');
+    await host.run('systemctl daemon-reload\nsystemctl restart forum');
+    override('Environment="NODE_OPTIONS=--no-deprecation --no-such-option"');
+    expect(await refusal()).toMatch(/NODE_OPTIONS of forum: .*--no-such-option/);
+    override('Environment=NODE_OPTIONS=--no-deprecation');
+  });
+
+  test('refuses code that has failed its test, and names a later edit and the requests that it cuts', async () => {
+    await forum.run('echo "// refused" >>app.mjs');
+    await forum.refusal('limpet deploy --run-dir /var/lib/forum/limpet --test false');
+    expect(await refusal()).toContain('/srv/forum/app.mjs has changed for a version that has failed its test');
+    await forum.run('cp /srv/forum.mjs app.mjs');
+    // Each request is cut, first by the old balancer and then by an old worker.
+    const hanging = host.run(
+      'until [ -e /run/forum ]; do curl -sN http://127.0.0.1:8150/hang >>/run/hang || true; done',
+    );
+    await host.until('grep begun /run/hang');
+    const output = await forum.run(command).finally(() => host.run('touch /run/forum\nsystemctl restart forum'));
+    await hanging;
+    expect(output).toContain('warning: /srv/forum/app.mjs has changed since the workers started');
+    expect(output).toContain('warning: 1 running request was cut after 2 s');
+    expect(output).toMatch(/warning: n\d: 1 request was cut after 1 s \(--drain-time\): GET \/hang/);
+  });
+
+  test('is complete in the status once a restart has replaced the workers that a failure has left', async () => {
+    const status = 'limpet status --run-dir /var/lib/forum/limpet';
+    await forum.run(`echo 'throw new Error("broken")' >app.mjs`);
+    await forum.refusal(command);
+    expect(await host.run(status)).toContain('has stopped');
+    await forum.run('cp /srv/forum.mjs app.mjs\nlimpet restart --run-dir /var/lib/forum/limpet');
+    await host.until(`${status} | grep 'is complete'`);
+    await forum.run('limpet service uninstall --name forum');
+  });
+});

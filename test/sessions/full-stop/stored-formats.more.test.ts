@@ -1,0 +1,296 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { connect } from 'node:net';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Repository } from '@limpet/core';
+import { clockZeroNow } from '@limpet/transport';
+import { Redis } from 'ioredis';
+import { describe, expect, test } from 'vitest';
+import { startMemcached, startRedis } from '../../../packages/session/testing/server.ts';
+import {
+  readLastRepository,
+  writeLastRepository,
+} from '../../../packages/supervisor/src/session-log/last-repository.ts';
+import { loadKeys } from '../../../packages/supervisor/src/settings/keys.ts';
+import { Client } from '../../support/client.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
+import { eventOf } from '../../support/full-stop.ts';
+import { startWithoutLimpet } from '../stores/account-machines.ts';
+import { forTest } from '../stores/servers.ts';
+
+type Cookies = Readonly<Record<string, string>>;
+
+interface StoredUsers {
+  readonly ada: Cookies;
+  readonly destroyed: Cookies;
+  /** A visitor who has made only one GET. */
+  readonly provisional?: Cookies;
+}
+
+type Stored = (...path: string[]) => string;
+
+const storedBy =
+  (name: string): Stored =>
+  (...path) =>
+    join(fileURLToPath(new URL(`../../fixtures/stored-${name}`, import.meta.url)), ...path);
+const readJson = (file: string) => JSON.parse(readFileSync(file, 'utf8'));
+
+/** A project folder with the keys, and with the run directory of this fixture if it has one. */
+function folderOf(stored: Stored, name: string): string {
+  const folder = temporaryFolder();
+  const runDir = join(folder, '.limpet');
+  mkdirSync(runDir, { mode: 0o700 });
+  if (existsSync(stored(name, 'run'))) cpSync(stored(name, 'run'), runDir, { recursive: true });
+  writeFileSync(join(runDir, 'keys'), readFileSync(stored('keys')), { mode: 0o600 });
+  return folder;
+}
+
+/** Puts the killed cluster's log into shared memory, as if the cluster had just run in `folder` on this machine. */
+function restoreLog(stored: Stored, folder: string): void {
+  const log = `/dev/shm/limpet-log-${randomBytes(8).toString('hex')}`;
+  const namespaces = ['mnt', 'pid'].map((kind) => readlinkSync(`/proc/self/ns/${kind}`));
+  const files = ['cluster', 'options', 'processes', 'session-log'].map((name) =>
+    join(folder, '.limpet', `${name}.json`),
+  );
+  cpSync(stored('killed', 'log'), log, { recursive: true });
+  chmodSync(log, 0o700);
+  // `owner.json` comes last. Any cluster that starts or stops deletes a log of this machine that its run directory does not name.
+  for (const file of [...files, join(log, 'owner.json')]) {
+    const text = readFileSync(file, 'utf8')
+      .replaceAll('/srv/shop', folder)
+      .replace(/\/dev\/shm\/[\w-]+/, log)
+      .replace('BOOT', readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim())
+      .replace('CONTAINER', [hostname(), statSync('/').dev, ...namespaces].join(' '))
+      .replace(/(?<="clockZeroMs":)[\d.]+/, String(clockZeroNow()));
+    writeFileSync(file, text);
+  }
+}
+
+function clientOf({ url }: Pick<SpawnedCluster, 'url'>, cookies: Cookies): Client {
+  const client = new Client(url);
+  for (const [cookie, value] of Object.entries(cookies)) client.cookies.set(cookie, value);
+  return client;
+}
+
+/** Starts a Redis with the keys of the fixture, and returns the flags for it. */
+async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: string, url: string]> {
+  const { port } = await forTest(startRedis());
+  const redis = new Redis(port, '127.0.0.1');
+  for (const [key, fields] of Object.entries<Cookies>(readJson(stored(name, 'hashes.json')))) {
+    for (const [field, value] of Object.entries(fields)) await redis.hset(key, field, Buffer.from(value, 'base64'));
+  }
+  const strings: Cookies = existsSync(stored(name, 'strings.json')) ? readJson(stored(name, 'strings.json')) : {};
+  for (const [key, value] of Object.entries(strings)) await redis.set(key, value, 'PX', 3_600_000);
+  await redis.quit();
+  return ['--store', `redis://127.0.0.1:${port}`];
+}
+
+describe.each([
+  ['0.1.0', storedBy('ec1c2bc4'), 7],
+  ['0.2.0', storedBy('41f231de/own'), 7],
+  ['0.6.0', storedBy('74a0382d/own'), 8],
+  ['0.7.0', storedBy('3ba5b254/own'), 8],
+  ['0.8.0', storedBy('0ed69b3b/own'), 8],
+  ['0.9.0', storedBy('eecf9c2f/own'), 8],
+  ['0.10.0', storedBy('f2c3ccb0/own'), 8],
+  ['1.0.0', storedBy('0869cfcc/own'), 8],
+])('the sessions that Limpet %s has stored', (_, stored, sessions) => {
+  async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
+    const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
+    const ada = clientOf(cluster, users.ada);
+    expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
+    // A sealed cookie stores no responses, and cannot be revoked.
+    if (name !== 'sealed') {
+      const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
+      expect((await ada.post('/api/counter', '', { headers })).json().count).toBe(1);
+      expect((await clientOf(cluster, users.destroyed).get('/api/me')).json().name).toBe(null);
+    }
+    expect((await ada.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
+    const counts = await Promise.all(
+      users.counters.map(async (one) => (await clientOf(cluster, one).post('/api/counter')).json().count),
+    );
+    expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
+    if (users.provisional)
+      expect((await clientOf(cluster, users.provisional).get('/long-poll?ms=0')).json().polls).toBe(2);
+  }
+
+  test.each(['saved', 'killed'])('opens from the log of a %s cluster', async (name) => {
+    const folder = folderOf(stored, name);
+    if (name === 'killed') restoreLog(stored, folder);
+    const cluster = await startCluster({ folder, nodes: 2 });
+    expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions, expired: 0, unverified: 0, missing: 0 });
+    await expectUsers(cluster, name);
+  });
+
+  test('opens from sealed cookies', async () => {
+    await expectUsers(
+      await startCluster({ folder: folderOf(stored, 'sealed'), nodes: 1, flags: ['--store', 'sealed'] }),
+      'sealed',
+    );
+  });
+
+  test('opens from Redis', async () => {
+    const flags = await restoreRedis(stored);
+    await expectUsers(await startCluster({ folder: folderOf(stored, 'redis'), nodes: 1, flags }), 'redis');
+  });
+
+  test('opens from memcached', async () => {
+    const { port } = await forTest(startMemcached());
+    const socket = connect(port, '127.0.0.1');
+    const items = Object.entries<{ flags: number; value: string }>(readJson(stored('memcached', 'items.json')));
+    for (const [key, { flags, value }] of items) {
+      const bytes = Buffer.from(value, 'base64');
+      socket.write(`set ${key} ${flags} 0 ${bytes.length}\r\n${bytes.toString('latin1')}\r\n`, 'latin1');
+      expect(String(await once(socket, 'data'))).toBe('STORED\r\n');
+    }
+    socket.destroy();
+    const flags = ['--store', `memcached://127.0.0.1:${port}`];
+    await expectUsers(await startCluster({ folder: folderOf(stored, 'memcached'), nodes: 1, flags }), 'memcached');
+  });
+});
+
+describe.each([
+  ['0.1.0', storedBy('6861805b')],
+  ['0.2.0', storedBy('41f231de/adopted')],
+  ['0.6.0', storedBy('74a0382d/adopted')],
+  ['0.7.0', storedBy('3ba5b254/adopted')],
+  ['0.8.0', storedBy('0ed69b3b/adopted')],
+  ['0.9.0', storedBy('eecf9c2f/adopted')],
+  ['0.10.0', storedBy('f2c3ccb0/adopted')],
+  ['1.0.0', storedBy('0869cfcc/adopted')],
+])('the adopted sessions that Limpet %s has stored', (_, stored) => {
+  const app = fileURLToPath(new URL('../../apps/sessions/unchanged.cjs', import.meta.url));
+
+  test.each(['saved', 'killed', 'redis'])('open whole, and can be changed and ended: %s', async (name) => {
+    const folder = folderOf(stored, name);
+    if (name === 'killed') restoreLog(stored, folder);
+    const cluster = await startCluster({
+      app,
+      folder,
+      nodes: 2,
+      flags: name === 'redis' ? await restoreRedis(stored) : [],
+    });
+    if (name !== 'redis') expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ unverified: 0, missing: 0 });
+    const users = Object.entries<StoredUsers>(readJson(stored(name, 'cookies.json')));
+    for (const [kind, cookies] of users) {
+      const ada = clientOf(cluster, cookies.ada);
+      const isFastify = kind.startsWith('fastify');
+      const more = isFastify ? {} : { update: 'reserved', list: ['a', 'b'] };
+      expect([kind, (await ada.get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada', count: 2, ...more }]);
+      if (isFastify) expect((await ada.get(`/${kind}/map`)).json()).toEqual({ size: 3, year: 1970 });
+      expect((await ada.get(`/${kind}/count`)).json().count).toBe(3);
+      if (cookies.provisional)
+        expect((await clientOf(cluster, cookies.provisional).get(`/${kind}/count`)).json().count).toBe(2);
+      await ada.get(`/${kind}/logout`);
+      for (const ended of [cookies.ada, cookies.destroyed])
+        expect((await clientOf(cluster, ended).get(`/${kind}/`)).json()).not.toHaveProperty('user');
+    }
+    const record = await new Client(cluster.url).get('/admin/store/get?sid=record-507f1f77bcf86cd799439011');
+    expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
+  });
+
+  test('open on one node without a flag, with a warning that asks the owner to choose', async () => {
+    const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 'default' });
+    for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored('saved', 'cookies.json'))))
+      expect([kind, (await clientOf(cluster, ada).get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada' }]);
+    expect(cluster.output()).toMatch(/goes on adopting.*--adopt-sessions on/);
+  });
+});
+
+describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {
+  const stored = storedBy('41f231de/stores');
+  const app = fileURLToPath(new URL('../../apps/sessions/several-stores.cjs', import.meta.url));
+
+  /** Expects that the users with these names, and no others, are signed in at each store, and at no other store. */
+  async function expectUsers(cluster: SpawnedCluster, name: string, expected: readonly string[]): Promise<void> {
+    const stores: Record<string, Record<string, Cookies>> = readJson(stored(name, 'cookies.json'));
+    const askAt = async (store: string, users: Record<string, Cookies> = {}): Promise<string[]> => {
+      const responses = Object.values(users).map((cookies) => clientOf(cluster, cookies).get(`/${store}/me`));
+      return (await Promise.all(responses)).map(({ body }) => body).filter((user) => user !== 'nobody');
+    };
+    // Both shops use the same cookie name and the same secret.
+    expect(await askAt('shops/b', stores['shops/a'])).toEqual([]);
+    for (const [store, users] of Object.entries(stores)) {
+      expect([store, await askAt(store, users)]).toEqual([store, expected]);
+      if (store === 'own') continue;
+      const listed = (await new Client(cluster.url).get(`/${store}/all`)).json();
+      expect([store, Object.values(listed).sort()]).toEqual([store, expected]);
+    }
+  }
+
+  /** Checks that the encrypted URL in `former-store.json` opens, and replaces it by that of the test's Redis. */
+  function replaceFormerUrl(folder: string, url: string): void {
+    const file = join(folder, '.limpet', 'former-store.json');
+    const { macKeys } = loadKeys(null, join(folder, '.limpet', 'keys'));
+    const fields = readJson(file);
+    expect(readLastRepository(file, macKeys)?.repository.reveal()).toBe('redis://127.0.0.1:24710');
+    writeLastRepository(
+      file,
+      { repository: Repository.parse(url) as Repository, newestIn: 'log', copies: {} },
+      macKeys,
+    );
+    writeFileSync(file, JSON.stringify({ ...fields, url: readJson(file).url }));
+  }
+
+  test('open in their own stores, in the release that was deployed and not rolled back', async () => {
+    const folder = folderOf(stored, 'deployed');
+    const desiredFile = join(folder, '.limpet', 'wishes.json');
+    writeFileSync(desiredFile, readFileSync(desiredFile, 'utf8').replaceAll('/srv/shop', folder));
+    for (const release of ['2', '3']) {
+      mkdirSync(join(folder, 'releases', release), { recursive: true });
+      const text = `require(${JSON.stringify(app)}).get('/release', (_, res) => res.send('${release}'));`;
+      writeFileSync(join(folder, 'releases', release, 'app.cjs'), text);
+    }
+    symlinkSync(join(folder, 'releases', '3'), join(folder, 'current'));
+    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 'default', flags: ['--keep-deploy'] });
+    expect((await new Client(cluster.url).get('/release')).body).toBe('2');
+    await expectUsers(cluster, 'deployed', ['ann', 'cy']);
+  });
+
+  test('return from the Redis to which the cluster has moved, at a start without that Redis', async () => {
+    const folder = folderOf(stored, 'in-redis');
+    const [, url] = await restoreRedis(stored, 'in-redis');
+    replaceFormerUrl(folder, url);
+    await expectUsers(await startCluster({ folder, app, nodes: 'default' }), 'in-redis', ['ann', 'bob', 'cy']);
+  });
+
+  test('move to the Redis that the cluster has left, with the changes and sign-outs that Redis has missed', async () => {
+    const folder = folderOf(stored, 'back-from-redis');
+    const flags = await restoreRedis(stored, 'back-from-redis');
+    replaceFormerUrl(folder, flags[1]);
+    await expectUsers(await startCluster({ folder, app, nodes: 1, flags }), 'back-from-redis', ['anne', 'cy', 'dan']);
+  });
+});
+
+describe('the sessions that Limpet 0.3.0 has shared with connect-redis', () => {
+  const stored = storedBy('8793bb1c');
+  const app = fileURLToPath(new URL('../stores/apps/account-app.cjs', import.meta.url));
+
+  test('open whole, are still shared, and can all be ended', async () => {
+    const flags = await restoreRedis(stored, 'shared');
+    const [cluster, other] = await Promise.all([
+      startCluster({ folder: folderOf(stored, 'shared'), app, nodes: 1, flags }),
+      startWithoutLimpet({ CONNECT_REDIS: flags[1] }),
+    ]);
+    const users = Object.values<Cookies>(readJson(stored('shared', 'cookies.json')));
+    const clickAt = (machine: { url: string }): Promise<string[]> =>
+      Promise.all(users.map(async (cookies) => (await clientOf(machine, cookies).get('/click')).body));
+    expect(await clickAt(cluster)).toEqual(['ann 2', 'bob 2', 'nobody']);
+    expect(await clickAt(other)).toEqual(['ann 3', 'bob 3', 'nobody']);
+    await new Client(cluster.url).get('/clear');
+    expect(await clickAt(other)).toEqual(['nobody', 'nobody', 'nobody']);
+  });
+});
