@@ -52,7 +52,7 @@ export const requestMutants: readonly Mutant[] = [
     name: 'a 421 is taken for an attempt that has run',
     rule: 'admission',
     file: 'packages/core/dist/routing/retry.js',
-    find: "return attempted.replayable && attempted.reroutes <= reroutesMax\n                ? again(prior, 'refresh')\n                : respond(prior, { isHarmless: isHarmless(attempted) });",
+    find: "return attempted.hasWholeBody && attempted.reroutes <= reroutesMax\n                ? again(prior, 'refresh')\n                : respond(prior, { isHarmless: isHarmless(attempted) });",
     replace: "return respond('head');",
     why: 'The client is told of an effect that does not exist.',
   },

@@ -278,7 +278,7 @@ export class PoolRouter implements Router {
   async #retryOrEnd(end: PoolAttemptEnd, why?: string): Promise<FinalResult | null> {
     const next = decidePoolRetry({
       method: this.#request.head.method,
-      replayable: this.#request.replayable,
+      hasWholeBody: this.#request.hasWholeBody,
       end,
       runs: this.#request.attempts.runs - this.#unread,
       unsent: this.#unsent,

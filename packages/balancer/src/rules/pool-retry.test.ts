@@ -3,7 +3,7 @@ import { decidePoolRetry, type PoolRetryInput } from './pool-retry.ts';
 
 const attempted = (fields: Partial<PoolRetryInput>): PoolRetryInput => ({
   method: 'GET',
-  replayable: true,
+  hasWholeBody: true,
   end: { kind: 'unsent' },
   runs: 0,
   unsent: 0,
@@ -46,7 +46,7 @@ test('never reports a PUT that broke off as not executed', () => {
 
 test('aborts a response that has begun, does not retry without the body, and responds to a timeout with 504', () => {
   expect(decidePoolRetry(attempted({ end: { ...broken, out: true }, runs: 1 }))).toEqual({ kind: 'cut' });
-  expect(decidePoolRetry(attempted({ end: broken, runs: 1, replayable: false }))).toMatchObject({ kind: 'respond' });
+  expect(decidePoolRetry(attempted({ end: broken, runs: 1, hasWholeBody: false }))).toMatchObject({ kind: 'respond' });
   const late = decidePoolRetry(attempted({ end: { kind: 'late', mayMove: false }, runs: 1 }));
   expect(late).toEqual({ kind: 'respond', outcome: 'unknown', status: 504 });
   const odd = decidePoolRetry(attempted({ end: { kind: 'malformed' }, runs: 1 }));

@@ -31,7 +31,7 @@ export type PoolAttemptEnd =
 export interface PoolRetryInput {
   readonly method: string;
   /** The whole body is buffered, so it can be sent again. */
-  readonly replayable: boolean;
+  readonly hasWholeBody: boolean;
   readonly end: PoolAttemptEnd;
   /** Attempts so far that an upstream may have run, this one included when something was sent. */
   readonly runs: number;
@@ -51,10 +51,10 @@ export type PoolRetryDecision =
   | { readonly kind: 'respond'; readonly outcome: Outcome; readonly status: 502 | 503 | 504 };
 
 export function decidePoolRetry(attempted: PoolRetryInput): PoolRetryDecision {
-  const { end, method, replayable, prior, runs, unsent, addresses } = attempted;
+  const { end, method, hasWholeBody, prior, runs, unsent, addresses } = attempted;
   switch (end.kind) {
     case 'unsent': {
-      const isHopeless = !replayable || unsent >= poolUnsentMax;
+      const isHopeless = !hasWholeBody || unsent >= poolUnsentMax;
       // An earlier attempt may still be running at its upstream.
       if (isHopeless)
         return { kind: 'respond', ...decideOutcome(prior, isHarmless({ method, mayRun: prior !== null })) };
@@ -63,12 +63,13 @@ export function decidePoolRetry(attempted: PoolRetryInput): PoolRetryDecision {
     case 'broken': {
       if (end.out) return { kind: 'cut' };
       const seen: PriorResponse = end.back === 'nothing' && prior !== 'head' ? 'nothing' : 'head';
-      if (replayable && isIdempotent(method) && runs < poolRunsMax) return { kind: 'again', prior: seen, pause: false };
+      if (hasWholeBody && isIdempotent(method) && runs < poolRunsMax)
+        return { kind: 'again', prior: seen, pause: false };
       return { kind: 'respond', ...decideOutcome(seen, false) };
     }
     case 'late':
       // Not PUT or DELETE: the first attempt may still run, and undo a later request of the user.
-      if (end.mayMove && replayable && isSafe(method) && runs < poolRunsMax)
+      if (end.mayMove && hasWholeBody && isSafe(method) && runs < poolRunsMax)
         return { kind: 'again', prior: prior ?? 'nothing', pause: false };
       return { kind: 'respond', outcome: 'unknown', status: 504 };
     case 'malformed':

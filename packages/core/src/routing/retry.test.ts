@@ -26,7 +26,7 @@ const base: RetryInput = {
   method: 'GET',
   declared: false,
   hasSession: false,
-  replayable: true,
+  hasWholeBody: true,
   end: { kind: 'unsent' },
   attempts: 1,
   reroutes: 0,
@@ -58,12 +58,16 @@ describe('the retry rules', () => {
     ['nothing sent: any method', { method: 'POST' }, 'again null moment'],
     ['nothing sent, twice in this view', { method: 'POST', unsent: unsentMax - 1 }, 'again null moment'],
     ['nothing sent, thrice in this view', { method: 'POST', unsent: unsentMax }, 'again null view'],
-    ['nothing sent, body gone', { method: 'POST', replayable: false }, 'not-executed 503'],
-    ['nothing sent, earlier attempt died, GET', { replayable: false, prior: 'nothing' }, 'unknown 503'],
-    ['nothing sent, earlier attempt died, PUT', { method: 'PUT', replayable: false, prior: 'nothing' }, 'unknown 502'],
+    ['nothing sent, body gone', { method: 'POST', hasWholeBody: false }, 'not-executed 503'],
+    ['nothing sent, earlier attempt died, GET', { hasWholeBody: false, prior: 'nothing' }, 'unknown 503'],
+    [
+      'nothing sent, earlier attempt died, PUT',
+      { method: 'PUT', hasWholeBody: false, prior: 'nothing' },
+      'unknown 502',
+    ],
     [
       'nothing sent, earlier attempt may run, GET',
-      { replayable: false, prior: 'nothing', mayRun: true },
+      { hasWholeBody: false, prior: 'nothing', mayRun: true },
       'unknown 502',
     ],
     ['421: any method', { method: 'POST', end: { kind: 'refused' }, reroutes: 1 }, 'again null refresh'],
@@ -82,7 +86,7 @@ describe('the retry rules', () => {
     ],
     [
       '421 after the body was streamed',
-      { end: { kind: 'refused' }, reroutes: 1, replayable: false },
+      { end: { kind: 'refused' }, reroutes: 1, hasWholeBody: false },
       'not-executed 503',
     ],
 
@@ -101,7 +105,7 @@ describe('the retry rules', () => {
       { method: 'POST', hasSession: true, end: died('part'), deaths: 1 },
       'again head',
     ],
-    ['died, body gone', { method: 'PUT', replayable: false, end: died('nothing'), deaths: 1 }, 'unknown 502'],
+    ['died, body gone', { method: 'PUT', hasWholeBody: false, end: died('nothing'), deaths: 1 }, 'unknown 502'],
     [
       'died a second time, killed',
       { end: died('nothing'), deaths: 2, cleared: 2, attempts: 2, prior: 'nothing' },
@@ -192,7 +196,7 @@ describe('the retry rules', () => {
     ],
     [
       'died, POST declared, body gone',
-      { method: 'POST', declared: true, replayable: false, end: died('nothing'), deaths: 1 },
+      { method: 'POST', declared: true, hasWholeBody: false, end: died('nothing'), deaths: 1 },
       'unknown 502',
     ],
     [

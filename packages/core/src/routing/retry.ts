@@ -61,7 +61,7 @@ export interface RetryInput {
   /** With a session id the new primary's log is asked before anything runs, so every method may be sent there. */
   readonly hasSession: boolean;
   /** The whole body is buffered, so it can be sent again. */
-  readonly replayable: boolean;
+  readonly hasWholeBody: boolean;
   readonly end: AttemptEnd;
   /** Attempts so far that a worker may have run, this one included when something was sent. */
   readonly attempts: number;
@@ -110,10 +110,10 @@ export function decideRetry(attempted: RetryInput): RetryDecision {
   const { end, prior } = attempted;
   switch (end.kind) {
     case 'unsent':
-      if (!attempted.replayable) return respond(prior, { isHarmless: isHarmless(attempted) });
+      if (!attempted.hasWholeBody) return respond(prior, { isHarmless: isHarmless(attempted) });
       return again(prior, attempted.unsent < unsentMax ? 'moment' : 'view');
     case 'refused':
-      return attempted.replayable && attempted.reroutes <= reroutesMax
+      return attempted.hasWholeBody && attempted.reroutes <= reroutesMax
         ? again(prior, 'refresh')
         : respond(prior, { isHarmless: isHarmless(attempted) });
     case 'died':
@@ -122,7 +122,7 @@ export function decideRetry(attempted: RetryInput): RetryDecision {
       // The worker is alive and may still be running the request, so the request log cannot tell yet. Only idempotent requests are retried,
       // once. A `declared` request may run again after a death, but never concurrently with itself.
       const seen = stronger(prior, end.back === 'nothing' ? 'nothing' : 'head');
-      const mayRun = attempted.replayable && isIdempotent(attempted.method) && prior === null;
+      const mayRun = attempted.hasWholeBody && isIdempotent(attempted.method) && prior === null;
       return mayRun ? again(seen, 'none') : respond(seen);
     }
     case 'late':
@@ -152,7 +152,7 @@ const mostOfAKind = ({ deaths, suspected, cleared }: RetryInput): number =>
   Math.max(deaths - cleared, deaths - suspected);
 
 const mayRepeat = (attempted: RetryInput): boolean =>
-  attempted.replayable && attempted.attempts < attemptsMax && (attempted.hasSession || mayRunAgain(attempted));
+  attempted.hasWholeBody && attempted.attempts < attemptsMax && (attempted.hasSession || mayRunAgain(attempted));
 
 const mayRunAgain = ({ method, declared }: Pick<RetryInput, 'method' | 'declared'>): boolean =>
   declared || isIdempotent(method);
