@@ -1,6 +1,6 @@
 // The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both serve browsers
 // as in site/page.mjs, with four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
-// the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, USERS, SHARES, RATE and SIDES change what is measured.
+// the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, USERS, SHARES, RATE and SIDES change what is measured.
 import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';
 import { siteFlags, sitePeer } from './site/sides.mjs';
 import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
-const nodes = 4;
+const nodes = Number(process.env.NODES ?? 4);
 const sessions = Number(process.env.USERS ?? 1_000);
 const kills = Number(process.env.KILLS ?? 11);
 /** The loads, as shares of what Limpet can serve in that round. All sides get the same rate, and one click in four is a POST that writes. */
@@ -26,7 +26,7 @@ const watchMs = 13_000;
 const cutMs = process.env.WATCH ? 1_000 * Number(process.env.WATCH) : null;
 /** So many users click in turn, until their visits are over. */
 const visitsAtOnce = 100;
-const page = { APP: 'page' };
+const page = { APP: 'page', PAGE_KB: '95' };
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
 /** The workers' CPU time for a click is compared over this time before and after the kill. */
@@ -34,8 +34,11 @@ const costMs = 2_000;
 /** A user notices a click that takes longer than this. */
 const slowMs = 100;
 
+/** One node adopts the app's sessions only if it is told to. */
+const flags = [...siteFlags, '--adopt-sessions', 'on'];
+
 async function startOwn(build) {
-  const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags: siteFlags });
+  const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags });
   const until = async (isDone) => {
     // Seldom, because a status costs the supervisor milliseconds.
     do await sleep(1_000);

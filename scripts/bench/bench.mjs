@@ -8,6 +8,7 @@ import { benchCrowd } from './crowds/crowd.mjs';
 import { benchExpress } from './express.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
+import { benchCarts } from './stacks/carts.mjs';
 import { benchQuiet } from './stacks/quiet.mjs';
 import { benchWrite } from './stacks/write.mjs';
 
@@ -15,6 +16,7 @@ import { benchWrite } from './stacks/write.mjs';
 const parts = {
   page: benchPage,
   'first-visit': benchFirstVisit,
+  carts: benchCarts,
   write: benchWrite,
   express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.

@@ -1,7 +1,7 @@
 // An Express app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (redis or memory).
 // With APP=page, it shows the number on a page of PAGE_KB with products from SQLite, which loads a script of 650 KB.
 // With BUILD, it serves that folder's files.
-// With APP=cart, the session also has a cart of five items, which each POST changes.
+// With CART_LINES=<n>, the session also has a cart of that many lines, which each click sums up and each POST changes.
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -22,17 +22,29 @@ async function openRedis() {
 
 const withSession = await makeSessions();
 
-const hasCart = process.env.APP === 'cart';
+const cartLines = Number(process.env.CART_LINES ?? 0);
+const makeLine = (_, id) => ({
+  id,
+  name: `Product ${id}`,
+  price: id + 0.99,
+  count: 1,
+  tags: ['new', 'sale'],
+  note: 'Wrap it as a gift',
+});
 
-function addToCart(session) {
-  session.cart ??= [1, 2, 3, 4, 5].map((id) => ({ id, name: `Product ${id}`, price: id + 0.99, quantity: 1 }));
-  session.cart[0].quantity += 1;
+/** Throws if a change of the cart is missing. */
+function useCart({ session, method }) {
+  session.cart ??= Array.from({ length: cartLines }, makeLine);
+  const { cart, count: writes = 0 } = session;
+  const items = cart.reduce((sum, line) => sum + line.count, 0);
+  if (items !== cartLines + writes) throw new Error(`the cart has ${items} items after ${writes} writes`);
+  if (method === 'POST') cart[writes % cartLines].count += 1;
 }
 
 function count(req) {
   if (req.session === undefined) return 1;
+  if (cartLines > 0) useCart(req);
   if (req.method === 'POST') req.session.count = (req.session.count ?? 0) + 1;
-  if (req.method === 'POST' && hasCart) addToCart(req.session);
   return req.session.count ?? 0;
 }
 

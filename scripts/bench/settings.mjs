@@ -3,6 +3,9 @@
 /** The requests that a worker of Limpet gets at a time, and how long further ones wait. */
 export const limitFlags = ['--node-requests', '32', '--queue-timeout', '2s'];
 
+/** A service syncs its session log by default. */
+export const syncFlags = ['--session-sync', '1s'];
+
 /** The parameters of each `server` of `nginx+limit`. nginx has no queue, so requests wait at the worker. This many let a crowd in. */
 export const nginxLimit = 'max_conns=400';
 

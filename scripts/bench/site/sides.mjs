@@ -4,12 +4,13 @@ import { join } from 'node:path';
 import { nginxArguments, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { exchange } from '../cluster.mjs';
-import { peerSettings } from '../settings.mjs';
+import { peerSettings, syncFlags } from '../settings.mjs';
 import { asSiteServer, cert, key, tlsFlags } from '../stacks/proxies.mjs';
 import { ownClone, startLimpet } from '../stacks/setups.mjs';
 import { BrowserAgent, siteName } from './browser.mjs';
 
-const production = ['--preset', 'production', '--compress', '--balancers', '2', '--health-path', '/healthz'];
+const service = ['--balancers', '2', '--health-path', '/healthz', ...syncFlags];
+const production = ['--preset', 'production', '--compress', ...service];
 
 /** What `--domain` makes of the manual's command, but for `--server-names`, with which clients on loopback do not count as visitors. */
 export const siteFlags = [...production, ...tlsFlags, '--http2'];
