@@ -25,7 +25,7 @@ test('keeps every write when all processes are killed at three moments of a star
   await first.stop();
   const { folder } = first;
   for (const { at, isStop } of moments) {
-    const hook = `--import=${new URL(`../fixtures/kill-at-rename.mjs?${at}`, import.meta.url).href}`;
+    const hook = `--import=${new URL(`../../fixtures/kill-at-rename.mjs?${at}`, import.meta.url).href}`;
     const attempt = await startCluster({
       folder,
       nodes: 2,
