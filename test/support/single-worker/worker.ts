@@ -15,6 +15,7 @@ import { waitUntil } from '../wait-until.ts';
 
 /** As the supervisor starts them: the copy that the apps here import. */
 const preload = pathToFileURL(createRequire(import.meta.url).resolve('limpet/preload')).href;
+const appsFolder = new URL('../../apps/', import.meta.url);
 const node = nodeIdAt(1);
 
 /** A view in which `n1` alone is in the ring, as its incarnation 1. */
@@ -108,7 +109,7 @@ export async function startApp(file: string, options: StartOptions = {}): Promis
       },
     };
   });
-  const app = fileURLToPath(new URL(file, import.meta.url));
+  const app = fileURLToPath(new URL(file, appsFolder));
   const run = { role: 'worker', name: 'n1', incarnation: 1, sockets };
   const flags = ['--max-http-header-size=65536', ...(options.nodeArgs ?? []), '--import', preload];
   const child = spawn(process.execPath, [...flags, app, ...(options.args ?? [])], {
