@@ -1,6 +1,7 @@
 // The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both serve browsers
 // as in site/page.mjs, with four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
-// the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, USERS, SHARES, RATE and SIDES change what is measured.
+// the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, PAGE_KB, USERS, SHARES, RATE and SIDES
+// change what is measured.
 import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -26,7 +27,7 @@ const watchMs = 13_000;
 const cutMs = process.env.WATCH ? 1_000 * Number(process.env.WATCH) : null;
 /** So many users click in turn, until their visits are over. */
 const visitsAtOnce = 100;
-const page = { APP: 'page', PAGE_KB: '95' };
+const page = { APP: 'page', PAGE_KB: process.env.PAGE_KB ?? '95' };
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
 /** The workers' CPU time for a click is compared over this time before and after the kill. */
