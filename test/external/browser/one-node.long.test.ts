@@ -103,11 +103,12 @@ test('with TLS, the dashboard says what the only node does, from a pause to the 
   await expectText(page, '.nothing', 'n1 is kept down until');
   await expectText(page, '.figures .state', 'kept down');
   expect(await page.textContent('body')).not.toMatch(severalNodes);
+  await expectText(page, '.figures', 'The session log takes');
   await expectFit(page, 'kept-down');
 
   await cluster.stop();
   await expectText(page, '.lost', 'The cluster has stopped');
-  expect(await page.textContent('main')).not.toMatch(/starting/);
+  expect(await page.textContent('main')).not.toMatch(/starting|The session log takes/);
   await expectFit(page, 'stopped');
 });
 

@@ -41,7 +41,8 @@ export function NodeTable({ snapshot, operate }: { snapshot: Snapshot; operate: 
           {showsAll ? 'Show fewer nodes' : `Show all ${status.nodes.length} nodes`}
         </button>
       )}
-      <SessionLog log={status.sessionLog} />
+      {/* A stop can remove the log after the workers have last reported on it. */}
+      {!status.stopping && <SessionLog log={status.sessionLog} />}
     </section>
   );
 }
