@@ -54,20 +54,27 @@ export function keepCrashLog(runDir: string): () => void {
 /** Only this much of the file's end is read, however long its lines are. */
 const tailBytesMax = 256 * 1024;
 
-/** The last `count` lines of a log file, without terminal escape sequences; none if the file does not exist. */
+/** The last `count` lines of a log file and its rotated copy, without terminal escape sequences; none if neither exists. */
 export async function readLogTail(path: string, count: number): Promise<readonly string[]> {
+  const present = await readEnd(path, tailBytesMax);
+  const rotated = present.isCut ? null : await readEnd(`${path}.1`, tailBytesMax - present.bytes.length);
+  const text = Buffer.concat([rotated?.bytes ?? Buffer.alloc(0), present.bytes]).toString();
+  const lines = `${(rotated ?? present).isCut ? '…' : ''}${text}`.split(/\r?\n/);
+  if (lines.at(-1) === '') lines.pop();
+  return lines.slice(-count).map(stripVTControlCharacters);
+}
+
+async function readEnd(path: string, bytesMax: number): Promise<{ readonly bytes: Buffer; readonly isCut: boolean }> {
   const file = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return null;
     throw error;
   });
-  if (file === null) return [];
+  if (file === null) return { bytes: Buffer.alloc(0), isCut: false };
   try {
     const { size } = await file.stat();
-    const start = Math.max(0, size - tailBytesMax);
+    const start = Math.max(0, size - bytesMax);
     const { buffer, bytesRead } = await file.read(Buffer.alloc(size - start), 0, size - start, start);
-    const lines = `${start > 0 ? '…' : ''}${buffer.toString('utf8', 0, bytesRead)}`.split(/\r?\n/);
-    if (lines.at(-1) === '') lines.pop();
-    return lines.slice(-count).map(stripVTControlCharacters);
+    return { bytes: buffer.subarray(0, bytesRead), isCut: start > 0 };
   } finally {
     await file.close();
   }

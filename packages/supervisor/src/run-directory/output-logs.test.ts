@@ -2,6 +2,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, utimesSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { readLogTail } from './log-files.ts';
 import { OutputFile } from './output.ts';
 import { listLogs, OutputLogReader } from './output-logs.ts';
 import { OutputTimeIndex, readOutputTimes } from './output-times.ts';
@@ -39,6 +40,38 @@ test.each([
   writeFileSync(path, 'one\ntwo\nthree\n');
   open(count).close();
   expect(lines).toEqual(expected);
+});
+
+test.each([
+  ['a\nb\nc\n', '', 2, ['b', 'c']],
+  ['a\nb\nc\n', 'd\n', 1, ['d']],
+  ['a\nb\nc\n', 'd\n', 3, ['b', 'c', 'd']],
+  ['a\nb\nc', 'd\n', 2, ['b', 'cd']],
+  ['a\nb\nc', '', 2, ['b', 'c']],
+  ['a\n', 'b\n', 9, ['a', 'b']],
+  ['', 'b\n', 9, ['b']],
+])('reads on in the rotated file %j before %j, for %i lines', async (rotated, present, count, expected) => {
+  writeFileSync(`${path}.1`, rotated);
+  writeFileSync(path, present);
+  open(count).close();
+  expect(lines).toEqual(expected);
+  expect(await readLogTail(path, count)).toEqual(expected);
+});
+
+test('keeps the times of the lines in the rotated file', () => {
+  const index = new OutputTimeIndex(path);
+  for (const [size, mtimeMs] of [
+    [2, 1_000],
+    [4, 2_000],
+    [0, 4_000],
+    [2, 5_000],
+  ] as const)
+    index.record({ size, mtimeMs });
+  writeFileSync(`${path}.1`, 'a\nb\nc\n');
+  utimesSync(`${path}.1`, 3, 3);
+  writeFileSync(path, 'd\n');
+  new OutputLogReader(runDir, 'n2', 4, (line, at) => lines.push(`${line} ${at}`)).close();
+  expect(lines).toEqual(['a 1000', 'b 2000', 'c 3000', 'd 5000']);
 });
 
 test('reads last lines that are longer than one chunk', () => {

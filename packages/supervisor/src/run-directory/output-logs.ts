@@ -2,7 +2,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 
 import { join } from 'node:path';
 import { attempt } from '@limpet/core';
 import { LineReader } from './line-reader.ts';
-import { readOutputTimes } from './output-times.ts';
+import { type OutputTime, readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
 
 /** The last lines of a file are looked for from its end, in pieces of this size. */
@@ -33,19 +33,33 @@ export class OutputLogReader {
     this.#path = join(runDirectoryAt(runDir).logs, `${name}.log`);
     this.#onLine = (line) => onLine(line, this.#writtenAt);
     this.#fd = openSync(this.#path, 'r');
-    this.#reader = new LineReader(this.#fd, startOfLast(this.#fd, lines), this.#onLine);
-    const times = readOutputTimes(this.#path);
-    // An index that is longer than the file is from before a rotation.
-    if ((times.at(-1)?.size ?? 0) <= fstatSync(this.#fd).size) {
-      for (const time of times)
-        if (time.size > this.#reader.position) this.#read(time.size - this.#reader.position, time.mtimeMs);
-    }
+    const { start, missing } = findLastLines(this.#fd, lines);
+    this.#reader = new LineReader(this.#fd, start, this.#onLine);
+    if (missing > 0) this.#withRotated((copy) => this.#readEndOf(copy, missing));
+    for (const { size, mtimeMs } of timesOf(this.#path, this.#fd))
+      if (size > this.#reader.position) this.#read(size - this.#reader.position, mtimeMs);
     this.readNew();
+  }
+
+  /** Emits the last lines of the rotated file. */
+  #readEndOf(copy: number, lines: number): void {
+    const { size, mtimeMs } = fstatSync(copy);
+    const last = Buffer.of(lineEnd);
+    readSync(copy, last, 0, 1, Math.max(0, size - 1));
+    // A line that goes on in the present file has been counted there.
+    const isSplit = last[0] !== lineEnd && fstatSync(this.#fd).size > 0;
+    this.#reader.position = findLastLines(copy, lines + Number(isSplit)).start;
+    for (const time of [...timesOf(`${this.#path}.1`, copy), { size, mtimeMs }]) {
+      this.#writtenAt = time.mtimeMs;
+      if (time.size >= this.#reader.position && this.#reader.readRestFrom(copy, time.size - this.#reader.position))
+        return;
+    }
   }
 
   /** Emits new lines, also across a rotation. */
   readNew(): void {
-    if (fstatSync(this.#fd).size < this.#reader.position) this.#readRotated();
+    // The file was emptied. The lines that it got since the last read are at the end of its copy.
+    if (fstatSync(this.#fd).size < this.#reader.position) this.#withRotated((copy) => this.#reader.readRestFrom(copy));
     this.#read();
     const now = statSync(this.#path, { throwIfNoEntry: false });
     if (now === undefined || now.ino === fstatSync(this.#fd).ino) return;
@@ -55,16 +69,15 @@ export class OutputLogReader {
     this.#read();
   }
 
-  /** The file was emptied. The lines that it got since the last read are at the end of its copy. */
-  #readRotated(): void {
+  #withRotated(read: (copy: number) => unknown): void {
     const copy = attempt(() => openSync(`${this.#path}.1`, 'r'), null);
     if (copy === null) return;
-    this.#reader.readRestFrom(copy);
+    read(copy);
     closeSync(copy);
   }
 
   #read(bytes = Number.MAX_SAFE_INTEGER, writtenAt = fstatSync(this.#fd).mtimeMs): void {
-    this.#writtenAt = writtenAt;
+    if (fstatSync(this.#fd).size > 0) this.#writtenAt = writtenAt;
     this.#reader.read(bytes);
   }
 
@@ -74,9 +87,16 @@ export class OutputLogReader {
   }
 }
 
-function startOfLast(fd: number, lines: number): number {
+/** An index that is longer than its file is that of another one. */
+function timesOf(path: string, fd: number): readonly OutputTime[] {
+  const times = readOutputTimes(path);
+  return (times.at(-1)?.size ?? 0) <= fstatSync(fd).size ? times : [];
+}
+
+/** Where the last `lines` lines of the file begin, and how many of them it lacks. */
+function findLastLines(fd: number, lines: number): { readonly start: number; readonly missing: number } {
   const { size } = fstatSync(fd);
-  if (lines === 0) return size;
+  if (lines === 0 || size === 0) return { start: size, missing: lines };
   const chunk = Buffer.alloc(Math.min(size, chunkBytes));
   let left = lines;
   // The last character ends the last line.
@@ -85,8 +105,8 @@ function startOfLast(fd: number, lines: number): number {
     const read = chunk.subarray(0, readSync(fd, chunk, 0, end - start, start));
     for (let at = read.lastIndexOf(lineEnd); at >= 0; at = at === 0 ? -1 : read.lastIndexOf(lineEnd, at - 1)) {
       left -= 1;
-      if (left === 0) return start + at + 1;
+      if (left === 0) return { start: start + at + 1, missing: 0 };
     }
   }
-  return 0;
+  return { start: 0, missing: left - 1 };
 }

@@ -46,14 +46,18 @@ export class OutputTimeIndex {
     this.#size = readOutputTimes(logPath).at(-1)?.size ?? 0;
   }
 
-  /** A smaller size than before means that the file was rotated. */
+  /** A smaller size than before means that the file was rotated. The times so far are then those of its copy. */
   record({ size, mtimeMs }: OutputTime): void {
     if (size === this.#size) return;
     const record = Buffer.alloc(recordBytes);
     record.writeDoubleLE(size, 0);
     record.writeDoubleLE(mtimeMs, 8);
     try {
-      if (size < this.#size) this.#replace(Buffer.alloc(0));
+      if (size < this.#size) {
+        const former = readRecords(this.#logPath);
+        this.#replace(Buffer.alloc(0));
+        writeFileSync(indexOf(`${this.#logPath}.1`), former, { mode: 0o600 });
+      }
       if (this.#records >= recordsMax)
         this.#replace(readRecords(this.#logPath).subarray((-recordsMax / 2) * recordBytes));
       appendFileSync(indexOf(this.#logPath), record, { mode: 0o600 });
