@@ -236,3 +236,32 @@ test('says that the supervisor is suspended, as after Ctrl-Z, and stops it all t
   expect(await runLimpet(['stop', '--run-dir', cluster.runDir])).toMatchObject({ code: 0, stdout: 'stopped\n' });
   expect(await cluster.ended()).toBe(0);
 });
+
+describe("the app's child process", () => {
+  /** Takes longer to save than a worker may be silent. */
+  const store = `const { appendFileSync } = require('node:fs');
+    for (const signal of ['SIGTERM', 'SIGHUP'])
+      process.on(signal, () => setTimeout(() => (appendFileSync('notes', 'saved at ' + signal + '\\n'), process.exit()), 1500));
+    setInterval(() => {}, 1000);
+    process.send('runs');`;
+  const parent = `const { appendFileSync } = require('node:fs');
+    appendFileSync('notes', 'started\\n');
+    for (const signal of ['SIGTERM', 'SIGHUP']) process.on(signal, () => (appendFileSync('notes', signal + '\\n'), process.exit()));
+    require('node:child_process').fork('store.cjs').once('message', () => {
+      require('node:http').createServer((req, res) => res.end()).listen(process.env.PORT);
+    });`;
+
+  test.each([
+    ['SIGTERM', []],
+    ['SIGHUP', ['--kill-signal', 'SIGHUP']],
+  ])('gets %s after the app, and saves before the next worker starts or the stop ends', async (signal, flags) => {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, 'app.cjs'), parent);
+    writeFileSync(join(folder, 'store.cjs'), store);
+    const cluster = await startCluster({ app: 'app.cjs', folder, nodes: 1, flags });
+    expect((await runLimpet(['restart', '--no-trial', '--run-dir', cluster.runDir])).code).toBe(0);
+    expect((await stop(cluster)).code).toBe(0);
+    expect(readFileSync(join(folder, 'notes'), 'utf8')).toBe(`started\n${signal}\nsaved at ${signal}\n`.repeat(2));
+    expect(troubleOf(cluster)).toEqual([]);
+  });
+});

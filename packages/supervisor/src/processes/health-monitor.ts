@@ -67,6 +67,9 @@ export class HealthMonitor {
     // After a pause of this process, the timer fires before waiting heartbeats are read. The machine must allow for that.
     const lagMs = now - this.#tickedAt - beatMs;
     this.#tickedAt = now;
+    // A worker that has ended as planned is silent while its children end.
+    for (const { node, incarnation } of this.#machine.silent(now))
+      if (this.#workers.find(node, incarnation)?.running.dead) this.step({ kind: 'left', node, incarnation });
     this.step({ kind: 'tick', lagMs });
     for (const { node, incarnation, inspected } of this.#machine.silent(now)) {
       const worker = this.#workers.find(node, incarnation);
