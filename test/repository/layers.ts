@@ -12,8 +12,8 @@ export const layers: { readonly [name: string]: readonly string[] } = {
   balancer: ['core', 'transport', 'config'],
   worker: ['core', 'transport', 'config', 'session', 'session-log'],
   supervisor: ['core', 'transport', 'config', 'session-log'],
-  // Types only: a page in a browser runs nothing of it.
-  dashboard: ['supervisor'],
+  // Of the supervisor, types only: a page in a browser runs nothing of it.
+  dashboard: ['core', 'supervisor'],
   limpet: ['core', 'transport', 'config', 'session', 'balancer', 'worker', 'supervisor', 'dashboard'],
   demo: ['limpet'],
 };

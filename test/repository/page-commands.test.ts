@@ -55,6 +55,12 @@ describe('the commands of the manual', () => {
     expect([lines.length > 70, inlineCommands.length > 100]).toEqual([true, true]);
   });
 
+  test('start no second process beside a single node, whose app may keep its data in a file', () => {
+    expect([...lines, ...inlineCommands].filter((line) => /--(?:keep-old[ =](?!0s)|over[ =])\d/.test(line))).toEqual(
+      [],
+    );
+  });
+
   test('are reported when they are wrong', () => {
     const wrong = [
       'limpet start a.js --prot 80',

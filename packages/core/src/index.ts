@@ -31,6 +31,7 @@ export * from './http/networks.ts';
 export * from './http/open-files.ts';
 export * from './membership/health.ts';
 export * from './membership/membership.ts';
+export * from './membership/one-node.ts';
 export * from './placement/placement-ring.ts';
 export * from './placement/rank.ts';
 export * from './placement/session-id.ts';

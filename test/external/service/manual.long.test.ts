@@ -164,7 +164,7 @@ describe('a new machine with Caddy', () => {
       await host.run(`git init -qb main ~/work\ncp package*.json ${tarballName} ~/work`);
       await inWork('git config user.name test\ngit config user.email test@localhost');
       await expectOwnFiles('before-push');
-      await host.run(testPushes);
+      await host.run(`${testPushes}\nlimpet service install --keep-old 15m`);
       await commit('second');
       expect(await inWork(`${firstPush} 2>&1`)).toMatch(/v2 has passed its test.*v2 serves each page load/s);
       expect(await visit(host)).toBe('second 5');

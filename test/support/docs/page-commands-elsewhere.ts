@@ -28,7 +28,7 @@ const serverSteps = [
   'promtool query instant http://127.0.0.1:9090 limpet_node_up',
   'limpet service install --idle 1h',
   'apt-get install -y git',
-  'limpet service install --git --keep-old 15m',
+  'limpet service install --git',
   'runuser -u shop -- mkdir -p /var/lib/shop/.ssh',
   'runuser -u shop -- tee /var/lib/shop/.ssh/authorized_keys <~/.ssh/authorized_keys',
   'git remote add production shop@shop.example:/var/lib/shop/repo.git',

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failureTime, type NodeId, verdicts } from '@limpet/core';
+import { failureTime, type NodeId, servesAlone, verdicts } from '@limpet/core';
 import { type Audience, badCommand, because, ownReason, type Reason } from '../../base/events.ts';
 import { reasonOf } from '../../base/files.ts';
 import type { RunningChild } from '../../processes/running-child.ts';
@@ -130,8 +130,9 @@ async function replaceAll(
   if (cut !== null) warn(cluster, ownReason(cut));
   if (options.app === null || isStopping(cluster)) return null;
 
-  const [only, ...others] = cluster.state.ring.filter((node) => cluster.desired.main.nodes.includes(node));
-  if (only !== undefined && others.length === 0 && findOwnUnfinished(cluster) === null) {
+  const serving = cluster.state.ring.filter((node) => cluster.desired.main.nodes.includes(node));
+  const only = serving.find((node) => servesAlone(node, serving));
+  if (only !== undefined && findOwnUnfinished(cluster) === null) {
     enter('trial', `${only} is the only node that serves, so the app has to start in a trial first`);
     const failure = await tryApp(cluster, only);
     if (failure !== null) return failure;
