@@ -202,11 +202,11 @@ describe.each([
     expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
   });
 
-  test('open on one node without a flag, with a warning that asks the owner to choose', async () => {
+  test('are not served on one node without a flag, and the start names the flag that serves them', async () => {
     const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 'default' });
     for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored('saved', 'cookies.json'))))
-      expect([kind, (await clientOf(cluster, ada).get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada' }]);
-    expect(cluster.output()).toMatch(/goes on adopting.*--adopt-sessions on/);
+      expect((await clientOf(cluster, ada).get(`/${kind}/`)).json(), kind).not.toHaveProperty('user');
+    expect(cluster.output()).toMatch(/stay stored.*--adopt-sessions on/);
   });
 });
 
