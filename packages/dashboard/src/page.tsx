@@ -135,7 +135,7 @@ function Cluster({
       <AppVersions status={status} operate={operate} />
       {charts}
       <NodeTable snapshot={snapshot} operate={operate} />
-      <AppMemory lines={status.appMemory ?? []} />
+      <AppMemory lines={status.appMemory} />
       {pools}
       <div class="last">
         <HeadroomPanel headroom={snapshot.headroom} />

@@ -32,6 +32,7 @@ const earlierReleases = {
   '0.9.0': 'eecf9c2f',
   '0.10.0': 'f2c3ccb0',
   '1.0.0': '0869cfcc',
+  '2.0.0': '83693867',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */

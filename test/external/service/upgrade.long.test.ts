@@ -8,10 +8,10 @@ import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName, version } from './prepare.ts';
 
-/* `limpet upgrade`. The services begin with 1.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
+/* `limpet upgrade`. The services begin with 2.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
 const host = new TestHost();
-const former = '/srv/1.0.0.tgz';
+const former = '/srv/2.0.0.tgz';
 const installNew = `npm install /srv/shop/${tarballName}`;
 const ownNode = process.versions.node;
 const otherNode = ownNode.startsWith('24.') ? '22.3.0' : '24.16.0';
@@ -81,7 +81,7 @@ describe('a site with --domain', () => {
 
     try {
       expect(await upgrade('chat')).toContain(
-        `from Limpet 1.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+        `from Limpet 2.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
       );
       await upgrade('chat');
     } finally {
@@ -104,35 +104,42 @@ describe('a site with --domain', () => {
   });
 });
 
-describe('a service of 1.0.0 with --domain and pushes, and without --nodes', () => {
+describe('a service of 1.0.0 with --domain, and without --nodes', () => {
   const wiki = appAt(host, '/srv/wiki', 443);
-  const visit = (): Promise<string> => host.run('curl -fsS -b ~/wiki.jar -c ~/wiki.jar https://wiki.test/');
-  const status = async () => JSON.parse(await wiki.run('limpet status --json'));
-  const countNodes = async (): Promise<number> => (await status()).versions[0].nodes.length;
+  const visit = (flags = '-c ~/wiki.jar'): Promise<string> =>
+    host.run(`curl -fsS -b ~/wiki.jar ${flags} https://wiki.test/`);
+  const countNodes = async (): Promise<number> =>
+    JSON.parse(await wiki.run('limpet status --json')).versions[0].nodes.length;
 
-  test('keeps its four nodes through an upgrade, which says that the next start has one', async () => {
+  test('is refused, and told to restart', async () => {
     await host.run(`echo ${outside} wiki.test >>/etc/hosts`);
-    await wiki.create(former);
-    await wiki.run('npx limpet service install app.mjs --domain wiki.test --admin-port 8141 --git');
+    await wiki.create('/srv/1.0.0.tgz');
+    await wiki.run(`npx limpet service install app.mjs --domain wiki.test --admin-port 8141\n${installNew}`);
+    expect((await wiki.refusal('limpet upgrade')).replace(/\s+/g, ' ')).toMatch(
+      /cannot work with the processes of Limpet 1\.0\.0\. Run: systemctl restart wiki/,
+    );
     expect(await visit()).toBe('visit 1');
-    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
-    expect(await wiki.push(newLimpet)).toContain('serves all users');
+  });
+
+  test('keeps its nodes and its sessions through 2.0.0, and is told first that its next start has neither', async () => {
+    await wiki.run(`npm install ${former}`);
+    await upgrade('wiki');
+    await wiki.run(installNew);
     const output = (await upgrade('wiki')).replace(/\s+/g, ' ');
+    expect(output).toMatch(/replacing the supervisor warning: wiki goes on adopting.*--adopt-sessions on/);
     expect(output).toMatch(/next start or reload changes --nodes from 4 to 1.*limpet service install --nodes 4/);
     expect([await countNodes(), await visit()]).toEqual([4, 'visit 2']);
   });
 
-  test('then goes on adopting on one node, and says so, through a restart, a push, a kill and an upgrade', async () => {
-    await wiki.run(`${installNew}\nnpx limpet service install\nsystemctl restart wiki`);
-    expect([await countNodes(), await visit()]).toEqual([1, 'visit 3']);
-    await host.until('journalctl -u wiki -p warning | grep "goes on adopting"');
+  test('then starts on one node without adoption, and serves the stored sessions with the flag that it names', async () => {
+    await wiki.run('npx limpet service install\nsystemctl restart wiki');
+    expect([await countNodes(), await visit('')]).toEqual([1, 'visit 1']);
+    await host.until('journalctl -u wiki -p warning | grep "stay stored"');
     expect(await host.run('systemctl cat wiki')).not.toContain('LIMPET_HANG');
-    const pushed = await wiki.push("sed -i 's/send(`visit /send(`second /' app.mjs", 'main', '', '');
-    expect([pushed, await visit()]).toEqual([expect.stringContaining('requests have waited'), 'second 4']);
-    await wiki.run(`limpet kill ${(await status()).versions[0].nodes[0]}`);
-    expect(await visit()).toBe('second 5');
+    await wiki.run('limpet service install --adopt-sessions on');
+    expect(await visit()).toBe('visit 3');
     await upgrade('wiki');
-    expect([await countNodes(), await visit()]).toEqual([1, 'second 6']);
+    expect([await countNodes(), await visit()]).toEqual([1, 'visit 4']);
     await wiki.run('limpet service uninstall');
   });
 });
@@ -148,7 +155,7 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('visit 1');
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
-    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+1\.0\.0.*limpet\s+upgrade/s);
+    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+2\.0\.0.*limpet\s+upgrade/s);
     await orders.run(installNew);
     // The unit changes, so this also restarts the service.
     await underLoad(() => orders.run('npx limpet service install'));
@@ -289,7 +296,7 @@ describe('an upgrade that cannot go on', () => {
     const setContract = (from: number, to: number) =>
       host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
     await setContract(3, 2);
-    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 1\.0\.0\. Run: systemctl restart blog/);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 2\.0\.0\. Run: systemctl restart blog/);
     await setContract(2, 3);
 
     host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
@@ -308,7 +315,7 @@ describe('an upgrade that cannot go on', () => {
       await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
       expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
       expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
-        /has stopped.*still runs Limpet 1\.0\.0/s,
+        /has stopped.*still runs Limpet 2\.0\.0/s,
       );
 
       await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);

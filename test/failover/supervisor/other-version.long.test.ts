@@ -9,7 +9,7 @@ import { createUsers, startLoad } from '../../support/load/load.ts';
 import { killSupervisor, startAgain } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-/** An argument for node: limpet takes itself for version 1.0.9 with contract 0, and otherwise for 1.0.0-0. */
+/** An argument for node: limpet takes itself for version 1.0.9 with contract 0, and otherwise for 2.0.0-0. */
 const asOlder = (contract: number): string =>
   `--import=${new URL(`../../fixtures/as-older-limpet.mjs?contract=${contract}`, import.meta.url).href}`;
 const names = new RegExp(`limpet 1.0.9 runs in .*, and this is ${release.version}, .*limpet stop\``);
@@ -75,7 +75,7 @@ test('processes of an incompatible version that was installed under a running cl
 
 test('replaces the processes of an older version with the same contract one by one under load, and fails no request', async () => {
   const older = await startCluster({ nodes: 3, env: { NODE_OPTIONS: asOlder(release.contract) } });
-  const behind = 'warning: the cluster runs Limpet 1.0.0-0, and this command runs Limpet';
+  const behind = 'warning: the cluster runs Limpet 2.0.0-0, and this command runs Limpet';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 0, output: expect.stringContaining(behind) });
   expect((await limpetIn(older, 'status', '--json')).output).not.toContain(behind);
   const load = startLoad(await createUsers(older.url, 10));

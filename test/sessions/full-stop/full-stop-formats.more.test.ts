@@ -65,7 +65,7 @@ test.each([1, 2])(
     const ids = JSON.parse(readFileSync(join(leftAt(name), 'ids.json'), 'utf8'));
     const cluster = await startCluster({ folder: folderOf(name, true), nodes: 2 });
     expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 7, expired: 0, unverified: 0, missing: 0 });
-    expect(await cluster.status()).toMatchObject({ view: { term: 2 }, next: null });
+    expect(await cluster.status()).toMatchObject({ view: { term: 2 } });
     expect(savedFiles(cluster)).toEqual([]);
     const client = clientOf(cluster, ids.ada);
     expect((await client.get('/types')).json()).toEqual({ changed: [], of: 12 });

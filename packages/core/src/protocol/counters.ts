@@ -165,8 +165,7 @@ export const addCounts = <Table extends MetricTable>(
   other: Counts<Table>,
 ): Counts<Table> =>
   mapValues(table, (_, key) => {
-    // A process of an earlier release does not report the newer counters.
-    const [a = 0, b = 0] = [one[key], other[key]] as [number?, number?] | [Distribution, Distribution];
+    const [a, b] = [one[key], other[key]] as [number, number] | [Distribution, Distribution];
     return typeof a === 'number' ? a + Number(b) : addDistributions(a, b as Distribution);
   });
 

@@ -13,14 +13,14 @@ export interface Release {
 /** All packages must have this version; a test checks it. */
 export const release: Release = { version: '2.0.0', contract: 3 };
 
-/** Builds before 1.0.0 state the same contract, but their processes need code that no release has. */
-export const isReleased = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 1;
+/** Releases before 2.0.0 state the same contract, but their processes, and an app's copies of them, need code that this one lacks. */
+export const isSupported = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 2;
 
 /** The other release's version if it is incompatible with this one, otherwise null. `written`: its unvalidated `release`. */
 export function findOtherRelease(written: unknown): string | null {
   const { version, contract } = Object(written) as { readonly [key in keyof Release]?: unknown };
   if (contract === undefined) return null;
-  if (contract === release.contract && isReleased(version)) return null;
+  if (contract === release.contract && isSupported(version)) return null;
   return version === release.version ? `${version} (internal protocol ${contract})` : String(version);
 }
 

@@ -21,12 +21,8 @@ test('adds up what the workers have copied until the cluster has settled', () =>
   expect(counter.settled()).toEqual({ kind: 'drain', gained: { n1: 6, n3: -6 } });
 });
 
-test('gives no counts if a worker of an older release has taken part, or if nothing has moved', () => {
+test('gives no counts if nothing has moved', () => {
   const counter = new MoveCounter();
-  counter.published(viewOf(['n1', 'n2'], ['n3']), three);
-  counter.record('n1', undefined);
-  counter.record('n2', { 'n3.1': 4 });
-  expect(counter.settled()).toBeNull();
   counter.published(three, two);
   counter.record('n3', {});
   expect(counter.settled()).toBeNull();

@@ -13,20 +13,19 @@ export interface CountedMove extends Required<Pick<Happening, 'gained'>> {
  */
 export class MoveCounter {
   /** Null while the cluster is settled. */
-  #open: { kind: CountedMove['kind']; isCountable: boolean; readonly gained: Map<string, number> } | null = null;
+  #open: { kind: CountedMove['kind']; readonly gained: Map<string, number> } | null = null;
 
   published(view: View, before: View | null): void {
     if (before === null) return;
-    this.#open ??= { kind: 'rebalance', isCountable: true, gained: new Map() };
+    this.#open ??= { kind: 'rebalance', gained: new Map() };
     if (view.leaving.some((id) => before.ring.includes(id))) this.#open.kind = 'drain';
     else if (view.ring.some((id) => !before.ring.includes(id))) this.#open.kind = 'join';
   }
 
-  /** `gained`: by the address of the worker that has given the sessions up. Undefined: this worker does not count them. */
+  /** `gained`: by the address of the worker that has given the sessions up. */
   record(node: string, gained: Readonly<Record<string, number>> | undefined): void {
     const open = this.#open;
     if (open === null) return;
-    open.isCountable &&= gained !== undefined;
     for (const [address, sessions] of Object.entries(gained ?? {})) {
       const [giver = ''] = address.split('.');
       open.gained.set(node, (open.gained.get(node) ?? 0) + sessions);
@@ -34,11 +33,11 @@ export class MoveCounter {
     }
   }
 
-  /** Null if no session has moved, or if a worker has not counted. */
+  /** Null if no session has moved. */
   settled(): CountedMove | null {
     const open = this.#open;
     this.#open = null;
-    if (!open?.isCountable) return null;
+    if (open === null) return null;
     const changed = [...open.gained].filter(([, sessions]) => sessions !== 0);
     changed.sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
     return changed.length === 0 ? null : { kind: open.kind, gained: Object.fromEntries(changed) };

@@ -1,11 +1,4 @@
-import {
-  addCounts,
-  latencyBoundsMs,
-  type NodeCounters,
-  noCounts,
-  requestMetrics,
-  type WorkerResponses,
-} from '@limpet/core';
+import { addCounts, latencyBoundsMs, type NodeCounters, requestMetrics, type WorkerResponses } from '@limpet/core';
 
 /** Adds up counters that restart at zero with each incarnation. */
 export class CumulativeTotals<Counted> {
@@ -105,11 +98,6 @@ export function quantile(buckets: readonly number[], share: number): number {
 /** To hundredths. */
 export const round = (value: number): number => Math.round(value * 100) / 100;
 
-const nothingCounted = noCounts(requestMetrics);
-
-/** A balancer of an earlier release does not report the newer counters. */
-export const withAllCounters = (counters: NodeCounters): NodeCounters => ({ ...nothingCounted, ...counters });
-
 type BalancerCounters = readonly NodeCounters[];
 
 /** The balancers' counters, over all their incarnations. */
@@ -124,7 +112,7 @@ export class TrafficTotals {
       totals = new CumulativeTotals<BalancerCounters>([], addReports);
       this.#totals.set(balancer, totals);
     }
-    totals.record(incarnation, nodes.map(withAllCounters));
+    totals.record(incarnation, nodes);
     this.#present.set(balancer, nodes);
   }
 

@@ -1,4 +1,3 @@
-import type { NodeCounters } from '@limpet/core';
 import { expect, test } from 'vitest';
 import type { NodeSlot } from '../rules/operations/nodes.ts';
 import { noTraffic } from './traffic.ts';
@@ -48,13 +47,3 @@ test.each([
     expect(totals.of('v2').requests).toBe(total);
   },
 );
-
-test('reads the first report of an inherited balancer whose release lacks the newer counters', () => {
-  const { totals, counted, look } = totalsOf();
-  const report = { node: 'n1', codes: [[200, 10, 0]], latency: { counts: [10], sum: 1 }, retries: 0, failovers: 0 };
-  totals.inheritBalancer('b1', 1);
-  totals.skipInherited('b1', 1, [report as unknown as NodeCounters]);
-  counted.n1 = { requests: 12, errors: 0 };
-  look('v2');
-  expect(totals.of('v1').requests).toBe(2);
-});

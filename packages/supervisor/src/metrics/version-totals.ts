@@ -1,5 +1,5 @@
 import type { NodeCounters } from '@limpet/core';
-import { type NodeTraffic, quantile, type TrafficFigures, trafficOf, withAllCounters } from './traffic.ts';
+import { type NodeTraffic, quantile, type TrafficFigures, trafficOf } from './traffic.ts';
 
 type VersionCounters = Pick<NodeTraffic, 'requests' | 'clientErrors' | 'errors' | 'queueRefusals' | 'buckets'>;
 
@@ -74,7 +74,7 @@ export class VersionTotals {
     for (const counters of report) {
       if (counters.node === null) continue;
       const account = this.#accountOf(counters.node);
-      account.counted = addVersionCounters(account.counted, trafficOf(withAllCounters(counters)));
+      account.counted = addVersionCounters(account.counted, trafficOf(counters));
     }
   }
 

@@ -11,7 +11,7 @@ export interface RuntimeVersions {
 
 export const ownRuntime: RuntimeVersions = { limpet: release.version, node: process.versions.node };
 
-/** `Limpet 1.0.0 on Node 24.16.0`. */
+/** `Limpet 2.0.0 on Node 24.16.0`. */
 export const describeRuntime = ({ limpet, node }: RuntimeVersions): string =>
   node === null ? `Limpet ${limpet}` : `Limpet ${limpet} on Node ${node}`;
 
@@ -23,7 +23,7 @@ export interface ProcessEntry {
   readonly incarnation: number;
   readonly pid: number;
   readonly startTime: string | null;
-  /** Milliseconds since the epoch; absent if an older release started the process. */
+  /** Milliseconds since the epoch; absent for a process that was found without its entry. */
   readonly startedAt?: number;
   /** Those of the supervisor that has started it. Only a supervisor that inherits the process writes them down. */
   readonly runtime?: RuntimeVersions;
@@ -117,22 +117,14 @@ export function readTable(path: string): PreviousProcessTable {
   const { boot, starts, retired, processes } = content as { readonly [key: string]: unknown };
   const entries = Array.isArray(processes) && boot === bootId() ? processes.filter(isEntry) : [];
   return {
-    living: entries.flatMap(findLiving),
+    living: entries.filter(isLiving),
     starts: readCounts(starts),
     retired: readCounts(retired),
   };
 }
 
-/** How far the time at which a start was recorded may be from the one that `ps` tells. */
-const recordedLateMsMax = 2_000;
-
-/** The entry with its checked start time, if that very process lives. Without /proc, earlier releases have recorded only `startedAt`. */
-function findLiving(entry: ProcessEntry): readonly ProcessEntry[] {
-  const startTime = startTimeOf(entry.pid);
-  if (startTime === null) return [];
-  const isNear = Math.abs(Number(startTime) - Number(entry.startedAt)) <= recordedLateMsMax;
-  return (entry.startTime === null ? isNear : entry.startTime === startTime) ? [{ ...entry, startTime }] : [];
-}
+/** Whether that very process lives, and not another with its pid. */
+const isLiving = ({ pid, startTime }: ProcessEntry): boolean => startTime !== null && startTimeOf(pid) === startTime;
 
 function readCounts(value: unknown): ReadonlyMap<string, number> {
   const counts = typeof value === 'object' && value !== null ? Object.entries(value) : [];

@@ -64,7 +64,6 @@ export class SupervisorLink {
           pid: process.pid,
           seen: options.seen(),
           nonce,
-          takesPings: true,
         });
       },
       message: (message) => this.#onMessage(message),

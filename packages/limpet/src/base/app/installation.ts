@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { isReleased, LimpetError } from '@limpet/core';
+import { isSupported, LimpetError } from '@limpet/core';
 import { packageFiles } from '../../package-files.ts';
 
 /** One installed copy of the package. */
@@ -25,11 +25,11 @@ export const ownInstallation = (): Installation => readCopy(packageFiles.manifes
 
 /** Whether the `session()` and the adapters that the app imports from its copy work inside this command's workers. */
 const canRunInOwnWorkers = (app: Installation, own: Installation): boolean =>
-  isReleased(app.version) && app.contract !== null && app.contract <= (own.contract ?? 0);
+  isSupported(app.version) && app.contract !== null && app.contract <= (own.contract ?? 0);
 
 /** Whether the workers of the app's copy can talk to this command's supervisor. */
 const canProvideWorkers = (app: Installation, own: Installation): boolean =>
-  app.preload !== null && app.contract === own.contract && isReleased(app.version);
+  app.preload !== null && app.contract === own.contract && isSupported(app.version);
 
 /**
  * Chooses which copy of Limpet runs in the workers, if the app imports another copy than that of this command. The app's copy comes first,
