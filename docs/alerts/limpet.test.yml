@@ -171,3 +171,19 @@ tests:
           - exp_labels: { severity: critical, job: limpet, instance: a, file: /etc/shop.pem }
             exp_annotations:
               summary: "The certificate from /etc/shop.pem has expired, so browsers refuse the site."
+  - name: one of two jobs fails for five minutes
+    interval: 1m
+    input_series:
+      - series: limpet_job_failing{job="limpet",instance="a",process="j1"}
+        values: 0x15
+      - series: limpet_job_failing{job="limpet",instance="a",process="j2"}
+        values: 0x4 1x4 0x5
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: LimpetJobFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: limpet, instance: a, process: j2 }
+            exp_annotations:
+              summary: "The job j2 keeps failing, or its last run has failed."
+      - eval_time: 11m
+        alertname: LimpetJobFails

@@ -31,6 +31,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.process }} has failed {{ $value | humanize }} times within 15 minutes."
+      - alert: LimpetJobFails
+        expr: limpet_job_failing == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The job {{ $labels.process }} keeps failing, or its last run has failed."
       - alert: LimpetErrors
         expr: |
           sum by (job, instance) (rate(limpet_requests_total{code=~"5.."}[5m]))

@@ -27,7 +27,7 @@ const restOf = (part) => Object.keys(part).filter((name) => !commonOptions.inclu
 /** The options under each heading of the page. */
 const groups = {
   first: commonOptions,
-  app: ['nodeArgs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
+  app: ['job', 'nodeArgs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
   develop: ['watchIgnore', 'inspect', 'inspectPort'],
   deploy: [
     'drainTime',
@@ -61,6 +61,7 @@ for (const name of optionNames) {
 /** For an option that a guide describes, the page has only the first sentence of the help, and this link. */
 const guides = {
   watch: '[Development](running.md#restart-when-a-file-changes)',
+  job: '[Jobs](running.md#jobs)',
   config: '[The file](#the-file)',
   store: '[Stores](stores.md)',
   upstream: '[Other servers](backends.md)',

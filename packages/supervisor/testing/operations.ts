@@ -39,6 +39,7 @@ export const facts: OperationFacts = {
   firstResponsesOf: () => 'serving',
   fileOf: ({ name }) => `${name}/app.js`,
   hasSessions: () => true,
+  hasJobs: false,
   requestsOf: () => ({ requests: 0, clientErrors: 0, errors: 0 }),
   judge: { verdictOf: () => ({ kind: 'pass' }) },
 };

@@ -201,6 +201,7 @@ export class ModelSite implements StorySite {
       isIdle: () => true,
       firstResponsesOf: () => 'serving',
       fileOf: () => 'app.js',
+      hasJobs: false,
       hasSessions: () => this.#story.kinds.includes('session'),
       requestsOf: (name) => this.#totals.of(name),
       judge: this.#judge,

@@ -136,6 +136,7 @@ export class OperationsSupervisor {
         return settings.isBusy && nowMs - (state.readyAt ?? nowMs) < 2_200 ? 'unheard' : 'serving';
       },
       fileOf: ({ folder = 'app' }) => `${folder}/app.js`,
+      hasJobs: false,
       hasSessions: () => world.hasSessions,
       requestsOf: (name) => ({ requests: serving(name).length, clientErrors: 0, errors: 0 }),
       judge: { verdictOf },

@@ -9,6 +9,8 @@ export interface FigureRow {
   readonly state: ComponentChildren;
   /** Lines below the row; false and null are skipped. */
   readonly notes: readonly (string | null | false)[];
+  /** The same for what the owner has to act on. */
+  readonly warnings?: readonly (string | undefined)[];
   /** All rows have the same columns. */
   readonly cells: readonly TableCell[];
   readonly buttons: ComponentChildren;
@@ -32,7 +34,7 @@ export function FigureTable({ subject, rows }: { subject: string; rows: readonly
           <td />
         </tr>
       </thead>
-      {rows.map(({ name, state, notes, cells, buttons }) => (
+      {rows.map(({ name, state, notes, warnings = [], cells, buttons }) => (
         <tbody key={name}>
           <tr>
             <th scope="row">
@@ -45,9 +47,19 @@ export function FigureTable({ subject, rows }: { subject: string; rows: readonly
             ))}
             <td class="operate">{buttons}</td>
           </tr>
-          {notes.some(Boolean) && (
+          {[...notes, ...warnings].some(Boolean) && (
             <tr class="notes">
-              <td colSpan={columns.length + 1}>{notes.map((note, at) => note && <small key={at}>{note}</small>)}</td>
+              <td colSpan={columns.length + 1}>
+                {notes.map((note, at) => note && <small key={at}>{note}</small>)}
+                {warnings.map(
+                  (text) =>
+                    text && (
+                      <small key={text} class="warning">
+                        {text}
+                      </small>
+                    ),
+                )}
+              </td>
             </tr>
           )}
         </tbody>

@@ -6,6 +6,7 @@ import { mayScale, nodesHoldSessions } from '../actions/preview.ts';
 import { isSingle, labelOf, stateOf } from '../map/node-state.ts';
 import { formatBytes, formatCount, formatDuration, formatRate, formatShare } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells } from './figure-table.tsx';
+import { JobTable } from './job-table.tsx';
 
 /** Further nodes are listed only on request, or if they have a problem or run a new version. */
 const rowsMax = 12;
@@ -41,6 +42,7 @@ export function NodeTable({ snapshot, operate }: { snapshot: Snapshot; operate: 
           {showsAll ? 'Show fewer nodes' : `Show all ${status.nodes.length} nodes`}
         </button>
       )}
+      <JobTable jobs={status.jobs ?? []} at={snapshot.at} operate={operate} />
       {/* A stop can remove the log after the workers have last reported on it. */}
       {!status.stopping && <SessionLog log={status.sessionLog} />}
     </section>
@@ -83,6 +85,7 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
       node.queue !== undefined &&
         `Queue: ${formatCount(node.queue.waiting)} waiting, ${formatCount(node.queue.refused)} refused so far`,
     ],
+    warnings: [node.memoryWarning],
     cells: [
       ['Uptime', node.uptimeMs === null ? '–' : formatDuration(node.uptimeMs)],
       ['Restarts', formatCount(node.restarts)],

@@ -58,6 +58,8 @@ function problemOf(status: Status): string | null {
   if (nodes.some(isSilent)) return describeSilent(nodes.filter(isSilent));
   const full = nodes.find((node) => node.full !== undefined);
   if (full !== undefined) return `${full.id} refuses new sessions`;
+  const job = status.jobs?.find(({ failure }) => failure !== undefined);
+  if (job !== undefined) return `The job ${job.id} ${job.schedule === null ? 'keeps failing' : 'has failed'}`;
   const upstreams = pools.flatMap((pool) => pool.upstreams).filter(({ mode }) => mode !== 'off');
   const failing = upstreams.filter(({ health, warmth }) => health === 'down' || warmth === 0).length;
   return failing > 0 ? `${failing} of ${countOf(upstreams.length, 'upstream')} failing` : null;

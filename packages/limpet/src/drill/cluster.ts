@@ -56,13 +56,19 @@ export class DrillCluster {
     const { app, flags, appArguments, endpoint } = this.#plan;
     const log = openSync(join(this.#folder, 'supervisor.log'), 'a', 0o600);
     const places = ['--port', '0', '--admin-port', '0', '--run-dir', this.runDir, '--log', 'json'];
+    // The configuration file may list jobs, which would work on the owner's real data.
+    const noJobs = ['--job', ''];
     const tail = appArguments.length > 0 ? ['--', ...appArguments] : [];
-    const child = spawn(process.execPath, [packageFiles.command, 'start', app, ...flags, ...places, ...tail], {
-      // A separate process group keeps Ctrl-C for the drill, which then stops the cluster.
-      detached: true,
-      env: { ...process.env, [endpointVariable]: endpoint },
-      stdio: ['ignore', log, log],
-    });
+    const child = spawn(
+      process.execPath,
+      [packageFiles.command, 'start', app, ...flags, ...noJobs, ...places, ...tail],
+      {
+        // A separate process group keeps Ctrl-C for the drill, which then stops the cluster.
+        detached: true,
+        env: { ...process.env, [endpointVariable]: endpoint },
+        stdio: ['ignore', log, log],
+      },
+    );
     closeSync(log);
     this.#supervisor = child;
     const hasEnded = (): boolean => child.exitCode !== null || child.signalCode !== null;

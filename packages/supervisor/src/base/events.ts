@@ -86,7 +86,7 @@ export type ClusterEvent =
       readonly balancers: readonly string[];
       readonly differences: readonly OptionDifference[];
     }
-  /** One line that a process wrote. `node` is the name of a node or a balancer. */
+  /** One line that a process wrote. `node` is the name of a node, a balancer or a job. */
   | { readonly kind: 'output'; readonly node: string; readonly line: string }
   /** A worker listens. `notes`: other ports of its app and where they went. */
   | {
@@ -173,6 +173,8 @@ export type ClusterEvent =
         | 'resume'
         | 'version'
         | 'rebalance'
+        | 'memory'
+        | 'job'
         | 'upgrade';
       /** Null if the event concerns all nodes. */
       readonly node: string | null;

@@ -1,6 +1,7 @@
 import { nodeIndexOf, type ViewNumber } from '@limpet/core';
 import { readJson } from '../base/files.ts';
 import { findOrphans } from '../run-directory/find-orphans.ts';
+import { findOrphanedJobs } from '../run-directory/job-file.ts';
 import { readClusterFile, runDirectoryAt } from '../run-directory/run-directory.ts';
 import { ViewHistory } from '../run-directory/view-history.ts';
 
@@ -18,6 +19,8 @@ export interface UnsupervisedStatus {
     readonly incarnation: number;
     readonly health: 'alive' | 'starting' | 'dead';
   }[];
+  /** Absent if none runs. */
+  readonly jobs?: readonly { readonly id: string; readonly pid: number }[];
 }
 
 /** What still runs in `runDir` without a supervisor. */
@@ -38,6 +41,7 @@ export function describeUnsupervised(runDir: string): UnsupervisedStatus {
   const others = living
     .filter(({ role, pid }) => role === 'worker' && !members.some((member) => member.pid === pid))
     .map(({ name: id, pid, incarnation }) => ({ id, pid, incarnation, health: 'starting' as const }));
+  const jobs = findOrphanedJobs(run).map(({ name: id, pid }) => ({ id, pid }));
   return {
     view: view && { term: view.term, number: view.number },
     url: readClusterFile(run)?.url ?? null,
@@ -46,6 +50,7 @@ export function describeUnsupervised(runDir: string): UnsupervisedStatus {
       .filter(({ role }) => role === 'balancer')
       .map(({ name: id, pid, incarnation }) => ({ id, pid, incarnation })),
     nodes: [...members, ...others].sort((a, b) => nodeIndexOf(a.id) - nodeIndexOf(b.id)),
+    ...(jobs.length > 0 && { jobs }),
   };
 }
 

@@ -38,7 +38,7 @@ export class RunDirectoryGuard {
     const { run } = environment;
     const records = [run.views, run.desiredState, run.drains, run.weights, run.options, run.processes, run.sessionLog];
     // `cluster` is restored last, because commands take it to mean that the rest exists.
-    this.#files = [run.keys, run.adminToken, ...records, run.cluster];
+    this.#files = [run.keys, run.adminToken, ...records, run.jobs, run.cluster];
     this.#folder = inodeOf(environment.run.path);
     this.#stopChecks = environment.pace.every(checkMs, () => this.#check());
   }

@@ -68,7 +68,7 @@ export class TimelineRecorder {
 
 type TimelineInput = Omit<Happening, 'id' | 'at'>;
 
-const kindOf: { readonly [change in OperationChange]: HappeningKind } = {
+const kindOf: { readonly [change in Exclude<OperationChange, 'job'>]: HappeningKind } = {
   drain: 'drain',
   undrain: 'drain',
   drained: 'drain',
@@ -80,6 +80,7 @@ const kindOf: { readonly [change in OperationChange]: HappeningKind } = {
   version: 'version',
   rebalance: 'rebalance',
   upgrade: 'restart',
+  memory: 'restart',
 };
 
 /** Null: nothing that a timeline should show. */
@@ -106,6 +107,8 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
         text: `${event.node} is serving${event.incarnation > 1 ? ' again' : ''}`,
       };
     case 'operation':
+      // The runs of a frequent job would push all else out.
+      if (event.change === 'job') return null;
       return { kind: kindOf[event.change], node: event.node, text: event.openMessage ?? event.message };
     case 'health':
       return { kind: 'health', node: event.node, text: event.message, recovered: event.change === 'cleared' };

@@ -18,8 +18,8 @@ export const describeRuntime = ({ limpet, node }: RuntimeVersions): string =>
 /** A process of the cluster as the run directory remembers it. */
 export interface ProcessEntry {
   readonly name: string;
-  /** `holder`: keeps the port open while there is no supervisor that bound it. */
-  readonly role: 'worker' | 'balancer' | 'holder';
+  /** `holder`: keeps the port open while there is no supervisor that bound it. The next supervisor finds a `job` through job-file.ts. */
+  readonly role: 'worker' | 'balancer' | 'holder' | 'job';
   readonly incarnation: number;
   readonly pid: number;
   readonly startTime: string | null;
@@ -131,7 +131,8 @@ function readCounts(value: unknown): ReadonlyMap<string, number> {
   return new Map(counts.filter((pair): pair is [string, number] => Number.isSafeInteger(pair[1])));
 }
 
-export const isRole = (role: unknown): role is ProcessEntry['role'] =>
+/** The roles of the processes that connect to their supervisor. */
+export const isRole = (role: unknown): role is Exclude<ProcessEntry['role'], 'job'> =>
   role === 'worker' || role === 'balancer' || role === 'holder';
 
 function isEntry(value: unknown): value is ProcessEntry {
@@ -148,5 +149,5 @@ function isEntry(value: unknown): value is ProcessEntry {
 }
 
 /** `n1 4711, n2 4712`: for messages. */
-export const namesOf = (entries: readonly ProcessEntry[]): string =>
+export const namesOf = (entries: readonly Pick<ProcessEntry, 'name' | 'pid'>[]): string =>
   entries.map(({ name, pid }) => `${name} ${pid}`).join(', ');

@@ -74,9 +74,12 @@ export class ProcessGroup {
     await this.untilEmpty(killedMsMax);
   }
 
-  /** Asks all to end, and kills what is left after `limitMs`. Resolves when all have gone, with false if it had to kill. */
-  async end(signal: NodeJS.Signals, limitMs: number): Promise<boolean> {
-    this.askToEnd(signal);
+  /**
+   * Asks all to end, and kills what is left after `limitMs`. Resolves when all have gone, with false if it had to kill. `signal` is null if
+   * they have been asked before: a second signal makes many programs exit at once.
+   */
+  async end(signal: NodeJS.Signals | null, limitMs: number): Promise<boolean> {
+    if (signal !== null) this.askToEnd(signal);
     if (await this.untilEmpty(limitMs)) return true;
     await this.kill();
     return false;

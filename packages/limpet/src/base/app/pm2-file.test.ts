@@ -43,7 +43,7 @@ test.each([
   }
 });
 
-test('names a command for each app, and the page for those that do not listen', () => {
+test('names a command for each app, and a job for those that do not listen', () => {
   const apps = `{ script: 'npm', args: 'run serve', cwd: './web', instances: 'max', kill_timeout: 5000, wait_ready: true },
     { script: 'jobs.js', args: '--queue mail', env: { PORT: process.env.PORT } }`;
   const said = start('pm2.config.cjs', `module.exports = { apps: [${apps}] };`);
@@ -51,7 +51,24 @@ test('names a command for each app, and the page for those that do not listen', 
     "  cd ./web && limpet start 'npm run serve' --nodes auto --kill-timeout 5000ms --wait-ready",
     '  limpet start jobs.js --nodes 1 -- --queue mail',
   ]);
-  expect(said).toContain('docs/running.md#a-background-worker');
+  expect(said).toContain("  --job 'cd .. && node jobs.js --queue mail' --kill-signal SIGINT\n");
+});
+
+test.each([
+  [
+    'ecosystem.config.js',
+    `module.exports = { apps: [
+      { script: 'report.js', args: '--all', cron_restart: '0 17 3 * * 1,5', autorestart: false },
+      { script: 'app.js', cron_restart: '0 4 * * *' }] };`,
+  ],
+  [
+    'process.yml',
+    'apps:\n  - script: app.js\n  - script: report.js\n    args: "--all"\n    cron_restart: 17 3 * * 1,5\n    autorestart: false',
+  ],
+])('makes a scheduled job of an app in %s that only cron_restart starts', (name, text) => {
+  expect(start(name, text).match(/limpet start .*/g)).toEqual([
+    "limpet start app.js --nodes 1 --job '17 3 * * 1,5 node report.js --all' --kill-signal SIGINT",
+  ]);
 });
 
 test('takes no expression for a value', () => {

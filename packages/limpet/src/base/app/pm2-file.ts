@@ -1,7 +1,7 @@
 /** Translates a process file of pm2. The file is searched and never run, because root may be the one who asks. */
 
 import { readFileSync } from 'node:fs';
-import { basename } from 'node:path';
+import { basename, extname, relative } from 'node:path';
 import { attempt } from '@limpet/core';
 import { formatCommand } from '../line/shell-line.ts';
 
@@ -25,7 +25,43 @@ function readValue(text: string, key: string): string | undefined {
   return quoted ?? (isYaml || /^(?:-?\d+|true|false)$/.test(bare ?? '') ? bare : undefined);
 }
 
-function translateApp(text: string): string {
+/** What pm2 runs a script with, by its ending. Any other is a program. */
+const interpreters: Readonly<Record<string, string>> = {
+  '.js': 'node',
+  '.cjs': 'node',
+  '.mjs': 'node',
+  '.ts': 'node',
+  '.py': 'python3',
+  '.sh': 'bash',
+  '.rb': 'ruby',
+  '.php': 'php',
+};
+
+/** With `autorestart`, `cron_restart` only restarts an app that runs all the time. A sixth field, for the seconds, comes first. */
+function readSchedule(text: string): string | undefined {
+  if (readValue(text, 'autorestart') !== 'false' || !/\bcron_restart\b/.test(text)) return undefined;
+  const written =
+    readValue(text, 'cron_restart') ?? /\bcron_restart: +([\d@][^#\r\n]*)/.exec(text)?.[1] ?? '<schedule>';
+  return written.trim().replace(/^\d+\s+(?=(?:\S+\s+){4}\S+$)/, '');
+}
+
+/** The flag that runs this app beside `site`. */
+function translateJob(text: string, site: string): readonly string[] {
+  const [script = '<file>', args, nodeArgs, named] = ['script', 'args', 'node_args', 'interpreter'].map((key) =>
+    readValue(text, key),
+  );
+  const folder = relative(readValue(site, 'cwd') ?? '.', readValue(text, 'cwd') ?? '.');
+  const interpreter = named === 'none' ? undefined : (named ?? interpreters[extname(script)]);
+  const enter = folder === '' ? undefined : `${formatCommand(['cd', folder])} &&`;
+  // A script with blanks is a whole command.
+  const program = /\s/.test(script) ? [script] : [interpreter, interpreter && nodeArgs, script];
+  return ['--job', [readSchedule(text), enter, ...program, args].filter(Boolean).join(' ')];
+}
+
+/** pm2 ends its apps with SIGINT. */
+const killSignal = ['--kill-signal', 'SIGINT'];
+
+function translateApp(text: string, jobs: readonly string[] = []): string {
   const [script = '<file>', cwd, args] = ['script', 'cwd', 'args'].map((key) => readValue(text, key));
   const instances = /\binstances\b/.test(text) ? (readValue(text, 'instances') ?? 'max') : '1';
   const words = ['--nodes', /^[1-9]\d*$/.test(instances) ? instances : 'auto'];
@@ -35,6 +71,7 @@ function translateApp(text: string): string {
   }
   if (readValue(text, 'wait_ready') === 'true') words.push('--wait-ready');
   if (/\bwatch["']?\s*:\s*(?:true|["'[])/.test(text)) words.push('--watch');
+  if (jobs.length > 0) words.push(...jobs.flatMap((job) => translateJob(job, text)), ...killSignal);
   // With a program such as npm as the script, the arguments are part of the command.
   const isCommand = args !== undefined && /^[\w-]+$/.test(script);
   const app = script === '<file>' ? script : formatCommand([isCommand ? `${script} ${args}` : script]);
@@ -48,14 +85,21 @@ export function explainPm2File(file: string): string | null {
   const text = attempt(() => new TextDecoder().decode(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
   const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*[:,}]/.test(part));
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
+  const scheduled = apps.filter((app) => readSchedule(app) !== undefined);
+  const lasting = apps.filter((app) => !scheduled.includes(app));
+  const site =
+    lasting.find((app) => /\b(?:PORT|instances)\b/.test(app)) ?? lasting[0] ?? (apps.length === 0 ? text : '');
+  const others = lasting.filter((app) => app !== site);
   return [
     "Limpet does not read pm2's files. Run this instead:",
-    ...(apps.length === 0 ? [text] : apps).map((app) => `  ${translateApp(app)}`),
+    `  ${translateApp(site, scheduled)}`,
+    ...others.map((app) => `  ${translateApp(app)}`),
     ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
-    ...(apps.length > 1
+    ...(others.length > 0
       ? [
           'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
-          'An app that does not listen runs beside the site: docs/running.md#a-background-worker.',
+          "An app that does not listen, such as a queue's worker, is a job. In place of its command, add to the first one:",
+          ...others.map((app) => `  ${formatCommand([...translateJob(app, site), ...killSignal])}`),
         ]
       : []),
     'The other settings are in docs/migration.md#from-pm2',

@@ -80,7 +80,9 @@ export async function runToCompletion<Q extends Query>(
       call.screen.out(`warning: ${id} is not ready: ${reason}`);
     }
     const why = operation.failure?.(status) ?? null;
-    const isDone = why === null && operation.isDone(status);
+    // A job that gets new code starts as soon as its old process has gone.
+    const ending = (status.jobs ?? []).flatMap(({ id, state }) => (state === 'stopping' ? id : []));
+    const isDone = why === null && operation.isDone(status) && ending.length === 0;
     if (!asJson && (isDone || why !== null))
       call.screen.lines(
         [...(operation.notes?.(status) ?? []), ...(status.restartAdvice ?? [])].map((line) => `note: ${line}`),
@@ -91,7 +93,10 @@ export async function runToCompletion<Q extends Query>(
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
       return printResult(call, { ...operation.fields, done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
     }
-    const line = operation.describe(status) + describeStart(status);
+    const line =
+      ending.length > 0
+        ? `waiting for ${ending.join(' ')} to end (--kill-timeout)`
+        : operation.describe(status) + describeStart(status);
     if (!asJson && line !== printed && performance.now() - printedAt >= printMs) {
       call.screen.out(line);
       printed = line;

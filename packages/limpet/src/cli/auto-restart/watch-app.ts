@@ -94,7 +94,7 @@ export class AppWatch {
       const [one = ''] = paths;
       const what = paths.size === 1 ? relative(this.#folder, one) : `${paths.size} files`;
       log(`${what} changed: the nodes are restarted, one after the other`);
-      cluster.restart(null, hasDrainTime ? null : drainMs);
+      cluster.restart(hasDrainTime ? null : drainMs);
     } catch (error) {
       log(`the change was not applied: ${messageOf(error)}`);
     }

@@ -19,7 +19,7 @@ export const logs = clientCommand({
   usage: 'logs [node] [-f] [--lines <n>] [--raw] [--json]',
   summary: 'shows the output of the app and of Limpet',
   about:
-    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), the supervisor (supervisor), which reports deaths, restarts and deploys, or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
+    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), a job (j1), the supervisor (supervisor), which reports deaths, restarts and deploys, or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
   words: [0, 1],
   wordName: 'a node',
   flags: [

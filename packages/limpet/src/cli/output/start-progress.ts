@@ -11,7 +11,7 @@ const hintAfterMs = 4_000;
 const reminderMs = 10_000;
 
 const backgroundHint =
-  "a program that never listens, such as a queue's worker, cannot be a node. To run it beside the site, see docs/running.md#a-background-worker";
+  "a program that never listens, such as a queue's worker, cannot be a node. Run it beside the site with --job 'node worker.js': see docs/running.md#jobs";
 const backgroundNames = /worker|queue|job|cron|consumer|scheduler|bot\b/i;
 
 /**

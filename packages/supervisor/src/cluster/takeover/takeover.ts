@@ -5,7 +5,7 @@ import { defer } from '../../base/waiting.ts';
 import { RunningChild, stopProcesses } from '../../processes/running-child.ts';
 import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/takeover.ts';
 import type { OrphanedCluster } from '../../run-directory/find-orphans.ts';
-import type { ProcessEntry } from '../../run-directory/process-table.ts';
+import { isRole, type ProcessEntry } from '../../run-directory/process-table.ts';
 import { readCurrent, writeCurrent } from '../../session-log/log-folder.ts';
 import { writeOptions } from '../../settings/recorded-options.ts';
 import type { ClusterContext } from '../context.ts';
@@ -35,7 +35,7 @@ export async function meetOrphans(cluster: ClusterContext, orphans: OrphanedClus
   const greeted = new Map<ControlPeer, Hello>();
   const queries: (readonly [ControlPeer, ControlMessage])[] = [];
   const outcome = defer<Takeover>();
-  const entries = inherited.map(({ entry }) => entry);
+  const entries = inherited.flatMap(({ entry: { role, ...entry } }) => (isRole(role) ? { ...entry, role } : []));
   const machine = new TakeoverMachine({ term, newest: history.newest, processes: entries }, performance.now());
   const step = (event: TakeoverEvent): void => {
     for (const effect of machine.step(event, performance.now())) {

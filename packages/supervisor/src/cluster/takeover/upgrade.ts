@@ -177,7 +177,8 @@ async function replaceWorkers(cluster: ClusterContext): Promise<Reason | null> {
   await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, {}));
   const verdict = verdicts.restart(null);
   const findFailure = (audience: Audience): string | null => verdict.failure(describeCluster(cluster, audience));
-  const isDone = (): boolean => old.every(({ dead }) => dead) && verdict.isDone(describeCluster(cluster, 'text'));
+  const isDone = (): boolean =>
+    old.every(({ dead }) => dead) && !cluster.jobs.isStopping && verdict.isDone(describeCluster(cluster, 'text'));
   await until(cluster, () => findFailure('text') !== null || isDone());
   const [text, open] = [findFailure('text'), findFailure('open')];
   return text === null || open === null ? null : { text, open };

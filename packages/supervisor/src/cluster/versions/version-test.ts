@@ -57,6 +57,8 @@ function planTestCluster({ options, run, port, desired }: ClusterContext, versio
     proxyProtocol: false,
     allMachines: false,
     watch: false,
+    job: [],
+    maxMemory: 0,
     runDir: run.testCluster,
     sessionLog: run.testCluster,
     keepSessions: false,

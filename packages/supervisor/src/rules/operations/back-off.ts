@@ -25,7 +25,7 @@ export type RestartDecision = { readonly kind: 'start'; readonly delayMs: number
  * that never has is given up soon, because its program is wrong.
  */
 export function decideRestart(history: RestartHistory): RestartDecision {
-  if (history.everReady) return { kind: 'start', delayMs: delayAt(history.shortLives - 1) };
+  if (history.everReady) return { kind: 'start', delayMs: delayAfter(history.shortLives) };
   if (hasTriedEnough(history.starts, history.sinceFirstStartMs)) return { kind: 'giveUp' };
   return { kind: 'start', delayMs: delayAt(history.starts) };
 }
@@ -33,6 +33,9 @@ export function decideRestart(history: RestartHistory): RestartDecision {
 /** Whether so many failed starts in a row, within this time, show that the program does not start. */
 export const hasTriedEnough = (starts: number, sinceFirstStartMs: number): boolean =>
   starts >= startsMax || sinceFirstStartMs >= startsWithinMs;
+
+/** The pause after so many short lives in a row. */
+export const delayAfter = (shortLives: number): number => delayAt(shortLives - 1);
 
 const delayAt = (index: number): number => delaysMs[Math.min(Math.max(index, 0), delaysMs.length - 1)] ?? 5_000;
 

@@ -132,6 +132,7 @@ function collectFacts(step: OperationStep, { from, to, isRollback }: StopFirstRo
     source: phaseOf(step, source),
     target: phaseOf(step, target),
     others: isWanted ? 'wanted' : others.some(({ worker }) => worker !== null) ? 'ending' : 'none',
+    hasJobs: step.facts.hasJobs,
     startFailure: target === undefined ? ownReason('its nodes are drained') : findStartFailure(target),
     failure: findFailure(step, desired.versionNamed(to)),
     verdict: askJudge(step, desired.versionNamed(to), 'end'),

@@ -20,6 +20,7 @@ const calm: StopFirstFacts = {
   source: 'down',
   target: 'down',
   others: 'none',
+  hasJobs: false,
   startFailure: null,
   failure: null,
   verdict: { kind: 'pass' },
@@ -102,4 +103,9 @@ describe('a stop-first rollout', () => {
     expect(told(at('start', true), tick({ target: 'serving', failure: why }))).toBe('start v2: served end');
     expect(told(at('start', true), tick({ startFailure: why }))).toBe('start v2: end');
   });
+});
+
+test('neither stops the old worker nor starts the new one while a job runs the old code', () => {
+  for (const source of ['serving', 'down'] as const)
+    expect(stepStopFirst(at('stop'), tick({ source, hasJobs: true }), 0)).toEqual({ rollout: at('stop'), effects: [] });
 });

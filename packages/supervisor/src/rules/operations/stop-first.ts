@@ -21,6 +21,8 @@ export interface StopFirstFacts {
   readonly target: WorkerPhase;
   /** Nodes besides the source's one: `wanted` if the operator has added some, `ending` while the last of them stop. */
   readonly others: 'none' | 'ending' | 'wanted';
+  /** Jobs still run the source's code. They are told to end when the stage `stop` begins. */
+  readonly hasJobs: boolean;
   /** Why the target's node does not start, or null. */
   readonly startFailure: Reason | null;
   /** Why the target is unhealthy, or null. */
@@ -96,10 +98,11 @@ function onTick(rollout: StopFirstRollout, facts: StopFirstFacts, nowMs: number)
   return verdict.kind === 'fail' ? turnRound(rollout, verdict.why) : next(rollout, { kind: 'end' });
 }
 
-function stopSource(rollout: StopFirstRollout, { source, others }: StopFirstFacts): StopFirstStep {
+function stopSource(rollout: StopFirstRollout, { source, others, hasJobs }: StopFirstFacts): StopFirstStep {
   if (source === 'ending') return next(rollout);
   if (others === 'wanted') return next(rollout, { kind: 'move' });
-  if (others === 'ending') return next(rollout);
+  // The source serves until its jobs have ended, so that no request waits for them.
+  if (others === 'ending' || hasJobs) return next(rollout);
   if (source === 'down') return next({ ...rollout, stage: 'start', part: 1 }, { kind: 'start' });
   // A start may be migrating a database, so only a rollback cuts it short.
   return source === 'serving' || rollout.isRollback ? next(rollout, { kind: 'stop' }) : next(rollout);

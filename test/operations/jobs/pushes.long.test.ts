@@ -2,31 +2,24 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { startCluster, temporaryFolder } from '../support/cluster.ts';
-import { runCommand } from '../support/command.ts';
-import { operate } from '../support/operate.ts';
-import { waitUntil } from '../support/wait-until.ts';
+import { startCluster, temporaryFolder } from '../../support/cluster.ts';
+import { runCommand } from '../../support/command.ts';
+import { operate } from '../../support/operate.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
-const repository = fileURLToPath(new URL('../../', import.meta.url));
-const background = readFileSync(join(repository, 'docs/deploy/background.mjs'), 'utf8');
+const repository = fileURLToPath(new URL('../../../', import.meta.url));
 
 const site = `import { createServer } from 'node:http';
-import './background.mjs';
 createServer((_, res) => res.end()).listen(process.env.PORT);`;
 
-/** It takes longer to finish its job than a successor takes to start, so that two would overlap without the lock. */
+/** It takes longer to finish its job than a successor takes to start, so that two would overlap. */
 const workerOf = (name: string): string => `const { appendFileSync } = require('node:fs');
 const note = (what) => appendFileSync(process.env.HOME + '/jobs', what + ' ${name} ' + process.pid + '\\n');
 process.once('SIGTERM', () => setTimeout(() => process.exit(note('end') ?? 0), 2500));
 note('start');
 setInterval(() => {}, 1000);`;
 
-/** The recipe looks at its node's number once a second, so it can miss a deploy that fails sooner. This app fails when the worker has ended. */
-const brokenSite = `import { readFileSync } from 'node:fs';
-setInterval(() => {
-  const last = readFileSync(process.env.HOME + '/jobs', 'utf8').trimEnd().split('\\n').at(-1);
-  if (last.startsWith('end')) throw new Error('no database');
-}, 50);`;
+const brokenSite = "throw new Error('no database');";
 
 /** A clone with the app and a copy of Limpet, and the bare repository of `home` with the manual's hook. Returns a function that pushes. */
 async function preparePushes(home: string): Promise<(name: string, app?: string) => Promise<string>> {
@@ -40,7 +33,6 @@ async function preparePushes(home: string): Promise<(name: string, app?: string)
     JSON.stringify({ name, version, type, bin, exports, limpet }),
   );
   writeFileSync(join(work, 'package.json'), JSON.stringify({ dependencies: { limpet: 'file:vendor/limpet' } }));
-  writeFileSync(join(work, 'background.mjs'), background);
   symlinkSync(join(repository, 'node_modules'), join(home, 'node_modules'));
   mkdirSync(join(home, 'bin'));
   symlinkSync(join(repository, 'bin/limpet.js'), join(home, 'bin/limpet'));
@@ -65,13 +57,13 @@ async function preparePushes(home: string): Promise<(name: string, app?: string)
   };
 }
 
-test("the manual's background worker runs once, comes back after a crash, and follows pushes and rollbacks", async () => {
+test('a job follows pushes and rollbacks, and ignores a push that fails', async () => {
   const home = temporaryFolder();
   const push = await preparePushes(home);
   await push('one');
-  const flags = ['--keep-old', '1h', '--kill-timeout', '30s'];
+  const flags = ['--keep-old', '1h', '--kill-timeout', '30s', '--job', 'node worker.js'];
   const app = join(home, 'current/app.mjs');
-  const cluster = await startCluster({ folder: home, app, nodes: 2, flags, env: { HOME: home, TMPDIR: home } });
+  const cluster = await startCluster({ folder: home, app, nodes: 2, flags, env: { HOME: home } });
   const jobs = join(home, 'jobs');
   const lines = (): string[] => (existsSync(jobs) ? readFileSync(jobs, 'utf8').split('\n').slice(0, -1) : []);
   let seen = 0;
@@ -87,7 +79,6 @@ test("the manual's background worker runs once, comes back after a crash, and fo
   process.kill(await next('start one'), 'SIGKILL');
   await next('start one');
   await cluster.kill('n1');
-  await next('start one');
   await cluster.settled();
   await operate(cluster, 'restart');
   await next('end one', 'start one');
@@ -96,7 +87,6 @@ test("the manual's background worker runs once, comes back after a crash, and fo
   await operate(cluster, 'rollback');
   await next('end two', 'start one');
   expect(await push('broken', brokenSite)).toContain('rolled back');
-  await next('end one', 'start one');
   await cluster.stop();
   await next('end one');
 }, 300_000);

@@ -1,10 +1,7 @@
-import type { ResolvedOptions } from '@limpet/config';
-import type { Cluster } from '@limpet/supervisor';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { AutoRestart } from './auto-restart.ts';
-
-beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
+import { expect, test } from 'vitest';
+import type { Status } from '../status.ts';
+import { MemoryLimit } from './memory-limit.ts';
+import { checkMemory, type MemoryTarget } from './memory-watch.ts';
 
 /** A quiet cluster with a limit of 100 bytes. Its one worker has last reported `reportedBytes`, and reports again only when it is asked. */
 async function watchIdleCluster(reportedBytes: number, currentBytes: number, startMemoryBytes = 50) {
@@ -17,21 +14,21 @@ async function watchIdleCluster(reportedBytes: number, currentBytes: number, sta
     startMemoryBytes,
   };
   const seen = { restarts: 0, refreshes: 0 };
-  const cluster = {
-    stopped: new Promise(() => {}),
-    status: () => ({ settled: true, restarts: [], nodes: [node] }),
-    async refreshStatus() {
+  const target: MemoryTarget = {
+    status: () => ({ settled: true, restarts: [], nodes: [node] }) as unknown as Status,
+    async refresh() {
       seen.refreshes += 1;
       node.memoryBytes = currentBytes;
     },
+    mayRestartJob: () => true,
     restart() {
       seen.restarts += 1;
       node.memoryBytes = 0;
     },
+    warn() {},
   };
-  const options = { settings: { maxMemory: 100 }, origins: {} } as ResolvedOptions;
-  new AutoRestart(cluster as unknown as Cluster, 'app.js', () => {}).applySettings(options);
-  await vi.advanceTimersByTimeAsync(9_000);
+  const limit = new MemoryLimit(100);
+  for (let second = 0; second < 9; second += 1) await checkMemory(target, limit);
   return seen;
 }
 
