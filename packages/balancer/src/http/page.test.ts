@@ -24,11 +24,42 @@ describe("Limpet's own page", () => {
   ] as const)(
     "tells a visitor what %s means for their last step, without an operator's words",
     (code, outcome, words) => {
-      const html = String(renderPage(code, { accept: 'text/html', outcome }).body);
+      const html = String(renderPage(code, { accept: 'text/html', outcome, method: 'POST' }).body);
       expect(html).toContain(words);
       expect(html.replace(code, '')).not.toMatch(/node|cluster|worker|executed|gateway|redis|--/i);
     },
   );
+
+  test.each([
+    ['LIMPET_REFUSED', 'not-executed'],
+    ['LIMPET_NO_ANSWER', 'unknown'],
+    ['LIMPET_UNKNOWN', 'unknown'],
+    ['LIMPET_EXECUTED', 'executed'],
+    ['LIMPET_STORE_FULL', 'full'],
+    ['LIMPET_NOT_KEPT', 'too-large'],
+    ['LIMPET_OVERTAKEN', 'overtaken'],
+    ['LIMPET_GONE', 'gone'],
+  ] as const)(
+    'says nothing of the last step if a GET meets %s, because it may follow a saved form',
+    (code, outcome) => {
+      expect(String(renderPage(code, { accept: 'text/html', outcome, method: 'GET' }).body)).not.toMatch(
+        /step|saved|repeat|try again/,
+      );
+      expect(String(renderPage(code, { accept: '*/*', outcome, method: 'GET' }).body)).not.toMatch(/your last/i);
+    },
+  );
+
+  test('knows the method of the request that has failed', async () => {
+    const cluster = new TestCluster({ nodes: 1 });
+    onTestFinished(() => cluster.close());
+    const port = await cluster.start(
+      (_, response) => void response.writeHead(503, { 'limpet-verdict': 'store-full' }).end(),
+    );
+    const ask = async (method: string): Promise<string> =>
+      (await raw(port, get('/', ['Accept: text/html'], method))).body;
+    expect(await ask('POST')).toContain('Your last step was not saved');
+    expect(await ask('GET')).toContain('This page cannot be shown right now');
+  });
 
   test('escapes what it quotes of a request', () => {
     const { body } = renderPage('LIMPET_METHOD', { accept: 'text/html', detail: { method: '<script>' } });

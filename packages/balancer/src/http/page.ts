@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { readErrorPages } from '@limpet/config';
-import { type ErrorCode, LimpetError, type Outcome, outcomeHeader } from '@limpet/core';
+import { type ErrorCode, isSafe, LimpetError, type Outcome, outcomeHeader } from '@limpet/core';
 
 /** A response that Limpet generates. Any client may see it, so it names no worker and no version. */
 export interface Page {
@@ -43,6 +43,8 @@ export interface PageOptions {
   readonly accept: string;
   readonly sitePages?: SitePages | null | undefined;
   readonly outcome?: Outcome;
+  /** Of the request that the outcome is about. */
+  readonly method?: string;
   readonly detail?: Readonly<Record<string, string>>;
   /** Seconds. Only where it is certain that nothing was executed: some clients repeat a POST on it. */
   readonly retryAfter?: number;
@@ -57,7 +59,7 @@ export function renderPage(code: ErrorCode, options: PageOptions): Page {
   const isHtml = /\btext\/html\b/i.test(options.accept);
   const problem = { type: 'about:blank', title, status, detail: error.message, code, ...(outcome && { outcome }) };
   const body = isHtml
-    ? (sitePages?.find(status) ?? Buffer.from(formatHtml(error, status, outcome)))
+    ? (sitePages?.find(status) ?? Buffer.from(formatHtml(error, status, options)))
     : Buffer.from(`${JSON.stringify(problem)}\n`);
   // A site's page in another encoding names that itself, and a charset here would override it.
   const htmlType = isUtf8(body) ? 'text/html; charset=utf-8' : 'text/html';
@@ -81,6 +83,7 @@ const escapeHtml = (text: string): string => text.replace(/[&<>"']/g, (character
 type VisitorText = readonly [heading: string, advice: string];
 
 const tryAgain: VisitorText = ['This site is not available right now', 'Please try again in a moment.'];
+const noPage: VisitorText = ['There is no page at this address', 'Please check the address.'];
 const notSaved = 'Your last step was not saved';
 
 /** What a visitor needs to know of an outcome: whether their last step has happened, and what to do next. */
@@ -101,15 +104,19 @@ const outcomeTexts: { readonly [outcome in Outcome]: VisitorText } = {
   full: [notSaved, 'This site cannot save it right now. Please try again later.'],
 };
 
+const notShown: VisitorText = ['This page cannot be shown right now', 'Please reload it in a moment.'];
+
+/** For a GET or HEAD. That may follow the redirect of a form that was saved, so these say nothing about the visitor's last step. */
+const readingTexts: { readonly [outcome in Outcome]?: VisitorText } = {
+  gone: ['Your session has ended', 'Please sign in again.'],
+  'too-large': ['This page cannot be shown', 'It needs more data than this site can keep for your visit.'],
+};
+
 /** The errors of which a visitor should know more than the outcome. */
 const errorTexts: { readonly [code in ErrorCode]?: VisitorText } = {
-  LIMPET_NOT_ANSWERED: tryAgain,
-  LIMPET_NO_ANSWER: ['This site took too long to respond', outcomeTexts.unknown[1]],
-  LIMPET_REFUSED: [
-    'This page is not available right now',
-    'Your last step was not carried out. Please try again in a moment.',
-  ],
-  LIMPET_NO_POOL: ['There is no page at this address', 'Please check the address.'],
+  LIMPET_NOT_ANSWERED: notShown,
+  LIMPET_NO_POOL: noPage,
+  LIMPET_PRIVATE_PATH: noPage,
   LIMPET_SESSION_BUSY: ['Too many pages are loading at once', 'Please wait a moment, and try again.'],
   LIMPET_SESSION_SCHEMA: ['This site has been updated', 'Please sign in again.'],
   LIMPET_BODY_TOO_LARGE: ['What you sent is too large', 'Please try a smaller file, or less text.'],
@@ -124,16 +131,28 @@ const errorTexts: { readonly [code in ErrorCode]?: VisitorText } = {
   ],
 };
 
+/** These replace the heading of the outcome, and keep its advice. */
+const headings: { readonly [code in ErrorCode]?: string } = {
+  LIMPET_NO_ANSWER: 'This site took too long to respond',
+  LIMPET_REFUSED: 'This page is not available right now',
+};
+
+function describeOutcome({ outcome, method = '' }: PageOptions): VisitorText {
+  if (outcome === undefined) return tryAgain;
+  return isSafe(method) ? (readingTexts[outcome] ?? notShown) : outcomeTexts[outcome];
+}
+
 const style =
   ':root{color-scheme:light dark}body{font:1.1rem/1.5 system-ui,sans-serif;max-width:34rem;margin:15vh auto;padding:0 1rem}h1{font-size:1.5rem}small{opacity:.7}';
 
 /** Limpet's own page. The error's code at its end leads the site's operator to the cause. */
-function formatHtml({ code, message }: LimpetError, status: number, outcome: Outcome | undefined): string {
+function formatHtml({ code, message }: LimpetError, status: number, options: PageOptions): string {
+  const { outcome } = options;
   const isServerFault = status >= 500 || outcome === 'gone' || outcome === 'overtaken' || outcome === 'running';
   const general: VisitorText = isServerFault
-    ? (outcome && outcomeTexts[outcome]) || tryAgain
+    ? describeOutcome(options)
     : ['This site cannot accept your request', `The reason: ${message}.`];
-  const [heading, advice] = errorTexts[code] ?? general;
+  const [heading, advice] = errorTexts[code] ?? [headings[code] ?? general[0], general[1]];
   // A link, never a form or a reload: following it repeats nothing.
   return `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <title>${heading}</title><style>${style}</style>

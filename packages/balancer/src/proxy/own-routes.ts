@@ -68,6 +68,7 @@ export async function servePinLink(
   const page = renderPage('LIMPET_NO_NODE', {
     accept,
     sitePages: settings?.sitePages,
+    method: head.method,
     outcome: 'unknown',
     retryAfter: 1,
   });

@@ -231,13 +231,13 @@ export const errorTable = {
     fault: 'cluster',
     retryable: false,
     status: 502,
-    text: 'the connection to the server was lost during this request: your last step may have been carried out; look before you repeat it',
+    text: 'the connection to the server was lost during this request: it may have been carried out; look before you repeat it',
   },
   LIMPET_NO_ANSWER: {
     fault: 'app',
     retryable: false,
     status: 504,
-    text: 'this site did not respond in time: your last step may have been carried out; look before you repeat it',
+    text: 'this site did not respond in time: the request may have been carried out; look before you repeat it',
   },
   LIMPET_EXECUTED: {
     fault: 'cluster',
@@ -249,7 +249,7 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: 502,
-    text: 'this site sent an invalid response: your last step may have been carried out; look before you repeat it',
+    text: 'this site sent an invalid response: the request may have been carried out; look before you repeat it',
   },
   LIMPET_GONE: {
     fault: 'client',
@@ -261,13 +261,13 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'your session has more data than the site can store: your last change was not saved',
+    text: 'your session has more data than the site can store: this request has not changed it',
   },
   LIMPET_NODE_FULL: {
     fault: 'cluster',
     retryable: true,
     status: 503,
-    text: 'the server has no room for another session at the moment: you were not signed in and nothing was saved; try again later',
+    text: 'the server has no room for another session at the moment: this request has signed nobody in, and has not changed the session; try again later',
   },
   LIMPET_REFUSED: {
     fault: 'app',

@@ -6,7 +6,7 @@ export const repositoryTable = {
     fault: 'cluster',
     retryable: false,
     status: 409,
-    text: 'another request changed the same data of your session at the same time: your last step was not saved; check, then repeat it',
+    text: 'another request changed the same data of your session at the same time: the change of this request was not saved; check, then repeat it',
   },
   LIMPET_STORE_FULL: {
     fault: 'operator',
