@@ -38,6 +38,12 @@ export const refusalTable = {
     status: 508,
     text: 'request loop: this cluster has already forwarded the request five times, so the app or an upstream keeps sending it back here; nothing was executed',
   },
+  LIMPET_PRIVATE_PATH: {
+    fault: 'client',
+    retryable: false,
+    status: 404,
+    text: 'a path with the segment .limpet is never served, because that is the name of the run directory; nothing was executed',
+  },
   LIMPET_NO_POOL: {
     fault: 'client',
     retryable: false,
