@@ -6,12 +6,13 @@ import { type SpawnedCluster, startCluster } from '../../support/cluster.ts';
 import { hangMs, spanOf, waitUntil } from '../../support/wait-until.ts';
 import { folderWith, startByDefault } from './app-folder.ts';
 
-/** A request throws in a timer if its query or its body is `bad`. With `slow`, it waits while the file `hold` exists. So does a start, for `migration`. */
+/** A request throws in a timer if its query, its body or its user is `bad`. With `slow`, it waits while the file `hold` exists. So does a start, for `migration`. */
 const app = `const { existsSync } = require('node:fs');
 const whileExists = (file, then) => (existsSync(file) ? setTimeout(whileExists, 10, file, then) : then());
 let waiting = 0;
 const server = require('node:http').createServer(async (req, res) => {
-  const word = req.method === 'POST' ? await require('node:stream/consumers').text(req) : req.url.split('?')[1];
+  const user = /user=(\\w+)/.exec(req.headers.cookie + ' ' + req.headers.authorization)?.[1];
+  const word = req.method === 'POST' ? await require('node:stream/consumers').text(req) : req.url.split('?')[1] ?? user;
   if (req.url === '/waiting') res.end(String(waiting));
   else if (word === 'bad') setTimeout(() => word.oops(), 50);
   else if (word === 'slow') whileExists('hold', () => res.end('ok'), (waiting += 1));
@@ -39,6 +40,18 @@ test('a GET that crashes the only node fails alone, and is refused when its clie
   expect((await others).map(({ status }) => status)).toEqual(paths.map(() => 200));
   expect([(await ask(cluster, '/search?good')).status, await crashesOf(cluster)]).toEqual([200, 2]);
 });
+
+test.each(['cookie', 'authorization'])(
+  'a page that crashes for one user is served to another %s at that address',
+  async (name) => {
+    const cluster = await startByDefault(folderWith(app));
+    const visit = (user: string): Promise<TestResponse> =>
+      ask(cluster, '/account', { headers: { [name]: `user=${user}` } });
+    await visit('good');
+    await waitUntil(async () => (await visit('bad')).body.includes('LIMPET_REFUSED'));
+    expect((await visit('good')).status).toBe(200);
+  },
+);
 
 test('a POST that crashes the only node is refused by its body, while its route serves others', async () => {
   const cluster = await startByDefault(folderWith(app));
