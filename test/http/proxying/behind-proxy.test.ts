@@ -104,9 +104,24 @@ describe('X-Forwarded-* and Forwarded', () => {
     expect(received('x-forwarded-for')).toEqual(['1.1.1.1, 2.2.2.2:99']);
     expect(received('x-forwarded-proto')).toEqual(['https']);
     expect(received('x-forwarded-host')).toEqual(['shop.example']);
-    expect(relayed.map(received)).toEqual([[], [], ['5.5.5.5']]);
+    expect(relayed.map(received)).toEqual([...(names.length > 0 ? [[], []] : [['99'], ['x']]), ['5.5.5.5']]);
     expect(dropped.flatMap(received)).toEqual([]);
     expect(received('limpet-client')).toEqual([expect.stringMatching(/^127\.0\.0\.1 \d+ http$/)]);
+  });
+
+  test.each(['auto', 'careful'] as const)("of a local program are each request's own: lane %s", async (lane) => {
+    await start({ trustProxy: [], lane });
+    const client = rig.client();
+    for (const [at, paths] of [['/admin'], ['/shop'], [], ['/admin']].entries()) {
+      client.send(
+        request(
+          '/',
+          paths.map((path) => `X-Forwarded-Uri: ${path}`),
+        ),
+      );
+      await client.finals(at + 1);
+      expect(received('x-forwarded-uri')).toEqual(paths);
+    }
   });
 });
 

@@ -61,7 +61,7 @@ describe('X-Forwarded-For, element by element', () => {
 });
 
 describe('what the worker gets', () => {
-  const nothing = { for: [], proto: [], host: [], realIp: [] };
+  const nothing = { for: [], proto: [], host: [], realIp: [], others: [] };
   const rows: readonly [what: string, claimed: Partial<typeof nothing | Record<string, string[]>>, lines: string][] = [
     ['nothing claimed', {}, '10.0.0.9 http a.example'],
     ['one address', { for: ['1.2.3.4'] }, '1.2.3.4, 10.0.0.9 http a.example'],

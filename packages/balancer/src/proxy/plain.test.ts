@@ -44,7 +44,7 @@ describe('plain path', () => {
       'X_Forwarded_For: 6.6.6.6',
       'X_Forwarded_Proto: https',
       'Forwarded: for=6.6.6.6',
-      'X-Forwarded-User: anna',
+      'X_Forwarded_User: anna',
       'Limpet-Local: 1',
       'Cookie: a=1',
       'Cookie: JSESSIONID=forged',
@@ -60,7 +60,7 @@ describe('plain path', () => {
       'limpet_session',
       'x_forwarded_for',
       'forwarded',
-      'x-forwarded-user',
+      'x_forwarded_user',
       'limpet-local',
       'limpet-session',
     ]) {

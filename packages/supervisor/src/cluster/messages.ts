@@ -135,7 +135,6 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     }
     case 'app-settings':
       applyServerSettings(cluster, `${name}.${incarnation}`, message.server);
-      for (const text of message.warnings) if (cluster.appSettings.isNews(text)) cluster.warn(text);
       return;
     case 'children':
       worker.running.tieChildren(message.pids);

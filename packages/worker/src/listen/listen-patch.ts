@@ -4,7 +4,7 @@ import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { Server } from 'node:net';
 import { LimpetError } from '@limpet/core';
 import { keepFraming } from '../http/app-server.ts';
-import { adaptExpress, adaptFastify, adaptKoa } from '../http/proxy-trust.ts';
+import { adaptExpress, adaptFastify } from '../http/proxy-trust.ts';
 import { AppListener, type AppListenerOptions } from './app-listener.ts';
 import { nativeListen } from './app-socket.ts';
 import type { EarlySocket } from './early-socket.ts';
@@ -46,7 +46,6 @@ export function patchListen(
   keepFraming();
   meetExpress();
   adaptFastify();
-  adaptKoa();
   cluster.fork = () => refuse(new LimpetError('LIMPET_APP_CLUSTER'));
   // Without this, `import { fork } from 'node:cluster'` would still get the original.
   syncBuiltinESMExports();
