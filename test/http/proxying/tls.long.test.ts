@@ -113,13 +113,9 @@ test('speaks TLS 1.2 and 1.3, but not 1.1', async () => {
   await expect(shake({ minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'ALL:@SECLEVEL=0' })).rejects.toThrow();
 });
 
-test('closes plain HTTP, garbage and a broken handshake, and serves the other clients', async () => {
+test('closes garbage and a broken handshake, and serves the other clients', async () => {
   const before = (await cluster.status()).balancers[0]?.pid;
-  for (const bytes of [
-    'GET / HTTP/1.1\r\nHost: a\r\n\r\n',
-    '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03',
-    '\x00'.repeat(64),
-  ]) {
+  for (const bytes of ['\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03', '\x00'.repeat(64)]) {
     const socket = connectPlain(port, '127.0.0.1');
     socket.on('error', () => {});
     const closed = new Promise((resolve) => socket.once('close', resolve));

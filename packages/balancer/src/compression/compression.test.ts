@@ -147,6 +147,18 @@ describe.each(ways)('--compress with %s', (_, way) => {
     expect([coding, body.equals(page)]).toEqual(['br', true]);
   });
 
+  test("leaves a call plain that Node's clients make to localhost over plain HTTP", async () => {
+    const url = await start(way, sending(page));
+    const codingFor = async (headers: Record<string, string>) => (await download(url, { headers })).coding;
+    const browser = { 'sec-fetch-mode': 'cors', 'sec-fetch-site': 'same-origin' };
+    expect(await codingFor(browser)).toBe('br');
+    if (way.welcome.http2) return;
+    expect(await codingFor({ 'user-agent': 'node', host: 'shop.example' })).toBe('br');
+    expect(await codingFor({ 'user-agent': 'axios/1.7' })).toBeUndefined();
+    const own = await fetch(url, { headers: { 'user-agent': 'shop' } });
+    expect([own.headers.get('content-encoding'), await own.text()]).toEqual([null, String(page)]);
+  });
+
   test('sends a large script as a gzip stream', async () => {
     const { headers, coding, body } = await download(await start(way, sending(script)));
     expect([coding, headers['content-length'], body.equals(script)]).toEqual(['gzip', undefined, true]);

@@ -2,6 +2,8 @@
 
 import { failureTime, headBytesCeiling } from '@limpet/core';
 
+export { replayBytesMax } from '@limpet/core';
+
 /** Bytes read ahead from a client: of a body, or after an upgrade request whose tunnel is not open yet. */
 export const readAheadBytes = 64 * 1024;
 /** Largest request head whose parsed form a connection caches. */
@@ -16,8 +18,6 @@ export const responseHeadBytesMax = headBytesCeiling;
 export const usualHeadBytesMax = 64 * 1024;
 /** Maximum bytes of a response head that `HeadNormalizer` buffers. */
 export const plainHeadBytesMax = 64 * 1024;
-/** A request body up to this size is buffered, so that the request can be retried. */
-export const replayBytesMax = 64 * 1024;
 /** A body that is incomplete after this time is streamed. */
 export const liveBodyMs = 200;
 /** Total size of all request bodies being buffered. Above that, the oldest is evicted. */
@@ -84,7 +84,10 @@ export const proxyFaultLogMs = 10_000;
 export const clientIdleMs = 75_000;
 /** An idle connection stays open this much longer than announced, so that a last-moment request does not race with the close. */
 export const idleSlackMs = 1_000;
-/** After the client has left, the rest of a response that is stored for its Idempotency-Key may take this long. */
+/**
+ * After the client has left, the rest of a response that is stored for its Idempotency-Key may take this long. After its response, a worker
+ * may leave an upload unread for as long.
+ */
 export const unreadMs = 60_000;
 /** A request with a buffered body waits this long for a free upstream connection, and then gets a 503. */
 export const connectionWaitMs = 30_000;
@@ -138,8 +141,8 @@ export const reportPauseMs = 5;
 export const affinityMissLogMs = 10_000;
 /** Upgrade request to the head of the worker's answer. */
 export const handshakeTimeoutMs = 10_000;
-/** Idle time before TCP keep-alive probes to a tunnel's client. Tunnels have no idle timeout. */
-export const tunnelKeepAliveMs = 60_000;
+/** Idle time before TCP keep-alive probes to a client. Nothing else shows that the client of a silent stream or tunnel has vanished. */
+export const clientKeepAliveMs = 60_000;
 /** A tunnel of which one side has ended is closed after this long without a byte. */
 export const tunnelHalfClosedMs = 30_000;
 /** If a member is still in the view this long after a connection to it broke, it counts as alive. */

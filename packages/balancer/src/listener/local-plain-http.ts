@@ -3,16 +3,15 @@ import { InputTimeout } from '@limpet/transport';
 import { takeListeners } from '../connection/take-listeners.ts';
 import { addressOf, isLoopback } from '../http/addresses.ts';
 import { handshakeMs } from '../limits/limits.ts';
-import type { ClusterState } from '../state/cluster-state.ts';
 
 /** The first byte of every TLS connection (RFC 8446 §5.1). No HTTP method begins with it. */
 const handshakeRecord = 0x16;
 
-/** With --server-names, programs on this machine may speak plain HTTP to the TLS port, because apps call themselves at `http://localhost:$PORT`. */
-export function acceptLocalPlainHttp(server: Server, cluster: Pick<ClusterState, 'settings'>): void {
+/** Programs on this machine may speak plain HTTP to the TLS port, because apps call themselves at `http://localhost:$PORT`. */
+export function acceptLocalPlainHttp(server: Server): void {
   const beginHandshake = takeListeners(server, 'connection');
   server.on('connection', (socket: Socket) => {
-    if (cluster.settings?.serverNames === undefined || !isLoopback(addressOf(socket))) return beginHandshake(socket);
+    if (!isLoopback(addressOf(socket))) return beginHandshake(socket);
     const destroy = (): void => void socket.destroy();
     const timer = new InputTimeout(destroy, handshakeMs).unref();
     socket.on('error', destroy).once('close', () => timer.clear());

@@ -9,7 +9,7 @@ import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
-import { tunnelHalfClosedMs, tunnelKeepAliveMs } from '../limits/limits.ts';
+import { tunnelHalfClosedMs } from '../limits/limits.ts';
 import type { Endpoint, OutgoingRequest, UpstreamClient } from '../upstream/connection-pool.ts';
 import { headerListOf, hostAndPortOf, takeSocketPath, timeoutError } from '../upstream/connection-pool.ts';
 import { readHeadsFirst } from '../upstream/normalize-head.ts';
@@ -196,7 +196,6 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
  * app. TCP keep-alive detects lost clients.
  */
 function keepTunnel(client: Socket, upstream: Socket, closed: () => void): void {
-  client.setKeepAlive(true, tunnelKeepAliveMs);
   let isBounded = false;
   const bound = (): void => {
     if (isBounded) return;

@@ -22,3 +22,6 @@ export interface CertificateFiles {
 
 /** The largest head that `--head-bytes` can allow. Processes read a little more, for what the balancer adds. */
 export const headBytesCeiling = 1024 * 1024;
+
+/** A balancer buffers a request body up to this size, so that the request can be retried. */
+export const replayBytesMax = 64 * 1024;

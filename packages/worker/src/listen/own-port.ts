@@ -7,8 +7,6 @@ export interface PublicAddress {
   /** In a tested version, the port of the test's balancer. On `port`, the old version serves. */
   readonly testPort?: number | undefined;
   readonly publicHost: string;
-  /** The public port takes plain HTTP from this machine. */
-  readonly takesPlainHttp: boolean;
   /** Logs a line about one of the app's ports. */
   readonly report: (text: string) => void;
 }
@@ -25,7 +23,7 @@ const thisMachine = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1?)$/;
  * `askedPort`: the port of the app's server, or null while it has none.
  */
 export function connectOwnPort(
-  { port, testPort, publicHost, takesPlainHttp, report }: PublicAddress,
+  { port, testPort, publicHost, report }: PublicAddress,
   askedPort: () => number | null,
   earlySocket: EarlySocket | null,
 ): void {
@@ -57,7 +55,7 @@ export function connectOwnPort(
     const isOwn =
       asked !== null &&
       !options?.path &&
-      (Number(options?.port) === port || (Number(options?.port) === asked && takesPlainHttp)) &&
+      (Number(options?.port) === port || Number(options?.port) === asked) &&
       (options.host === host || thisMachine.test(options.host || 'localhost'));
     if (!isOwn) return Reflect.apply(connect, this, args);
     const onConnect = rest.find((one) => typeof one === 'function');
