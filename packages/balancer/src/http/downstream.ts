@@ -7,6 +7,7 @@ import { discardBytesMin, discardMs, lingerMs } from '../limits/limits.ts';
 import { connectionTokens } from './fields.ts';
 import { formatLines, HeaderLines } from './header-lines.ts';
 import type { Page } from './page.ts';
+import { afterUpload, type BodySource, breakOff, isForwarding } from './request-body.ts';
 import type { ResponseHead } from './response-head.ts';
 
 export interface DownstreamListener {
@@ -67,12 +68,15 @@ export class ClientDownstream implements Downstream {
   readonly connection: EventEmitter;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
+  /** Null for an upgrade. */
+  readonly #body: BodySource | null;
   #hasBody = false;
   /** Only the end of the connection shows where the body ends. */
   #isUntilClose = false;
   #finish: (() => void) | null = null;
 
-  constructor(request: IncomingMessage, response: ServerResponse) {
+  constructor(request: IncomingMessage, response: ServerResponse, body: BodySource | null = null) {
+    this.#body = body;
     this.connection = request.socket;
     this.#request = request;
     this.#response = response;
@@ -104,7 +108,8 @@ export class ClientDownstream implements Downstream {
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
     this.status = status;
     this.sinceMs = performance.now();
-    this.isLast ||= !this.#request.complete || isUntilClose || !this.#mayPersist(status, lines);
+    const isEarly = !this.#request.complete && !this.#awaitsRest(status);
+    this.isLast ||= isEarly || isUntilClose || !this.#mayPersist(status, lines);
     if (isUntilClose) this.#response.useChunkedEncodingByDefault = false;
     // Node throws if trailers are announced to a client that cannot get chunks.
     const own = this.#request.httpVersion === '1.1' ? lines : HeaderLines.ofList(lines).without(isTrailerField).list;
@@ -117,6 +122,18 @@ export class ClientDownstream implements Downstream {
     else this.#response.writeHead(status, statusText, all);
     this.#isUntilClose =
       this.isLast && !this.#response.chunkedEncoding && !HeaderLines.ofList(own).has('content-length');
+  }
+
+  /**
+   * Whether the connection is kept although the body is incomplete. Node's own client stops sending at `Connection: close`. A proxy stops
+   * anyway, and would put another user's request behind the unread body.
+   */
+  #awaitsRest(status: number): boolean {
+    return status < 300 && this.#isForwarding && this.#request.headers['x-forwarded-for'] === undefined;
+  }
+
+  get #isForwarding(): boolean {
+    return this.#body !== null && isForwarding(this.#body);
   }
 
   /** A client of HTTP/1.0 has to ask for keep-alive, as `ab -k` does. It knows no chunks, so a body needs a length (RFC 9112 §9.3). */
@@ -162,45 +179,60 @@ export class ClientDownstream implements Downstream {
       response.end();
       return;
     }
-    this.#discardRequest();
+    this.#linger();
     // Node would write the last chunk only at `end()`, which also closes the connection. A turn later, because v26 frames chunks only then.
     setImmediate(() => {
-      if (!this.isLingering || !response.chunkedEncoding) return;
+      if (this.#finish === null || !response.chunkedEncoding) return;
       response.chunkedEncoding = false;
       runGuarded(this.#request.socket, () => response.write(`0\r\n${formatLines(trailers)}\r\n`, 'latin1'));
     });
   }
 
   /**
-   * After an early response, closing would reset the connection before a client that is still sending has read it (RFC 9112 §9.6). So its
-   * bytes are thrown away while they keep coming: to their end if it was invited to send them, else for `discardMs` at most.
+   * After an early response, closing would reset the connection before a client that is still sending has read it (RFC 9112 §9.6). So the
+   * rest of the body goes to the app while that takes it. Further bytes are thrown away while they keep coming: to their end if the client
+   * was invited to send them, else for `discardMs` at most.
    */
-  #discardRequest(): void {
+  #linger(): void {
     this.#flushHead();
-    const { socket } = this.#request;
-    const untilMs = this.isInvited ? Number.POSITIVE_INFINITY : performance.now() + discardMs;
+    const request = this.#request;
+    const { socket } = request;
+    let untilMs = Number.POSITIVE_INFINITY;
     let { bytesRead } = socket;
     const check = () => {
-      if (socket.bytesRead - bytesRead < discardBytesMin || performance.now() > untilMs) finish();
+      // A client that needs the close to end its response may have stopped sending.
+      const isExempt = this.#isForwarding && (!this.#isUntilClose || request.isPaused());
+      if (!isExempt && (socket.bytesRead - bytesRead < discardBytesMin || performance.now() > untilMs)) finish();
       bytesRead = socket.bytesRead;
     };
     const finish = () => {
+      if (this.#finish === null) return;
       clearInterval(timer);
       this.#finish = null;
       this.#response.end();
+      if (request.complete) return;
+      breakOff(this.#body?.upload);
+      this.isLast = true;
+      socket.destroySoon();
+    };
+    const discard = () => {
+      if (this.#finish === null) return;
+      if (!this.isInvited) untilMs = performance.now() + discardMs;
+      timer.refresh();
+      request.resume();
+      // The upload may pause the request stream after this call, so it is resumed once more.
+      setImmediate(() => this.#finish !== null && request.resume());
     };
     const timer = setInterval(check, this.isInvited && !this.#isUntilClose ? discardMs : lingerMs);
     this.#finish = finish;
-    this.#request.once('end', finish);
-    this.#request.once('close', finish);
-    this.#request.resume();
-    // The upload may pause the request stream after this call, so it is resumed once more.
-    setImmediate(() => this.isLingering && this.#request.resume());
+    request.once('end', finish).once('close', finish);
+    if (this.#body === null) discard();
+    else afterUpload(this.#body, discard);
   }
 
   /** The response is whole and waits for the rest of its request, which is thrown away. */
-  get isLingering(): boolean {
-    return this.#finish !== null;
+  get isDiscarding(): boolean {
+    return this.#finish !== null && !this.#isForwarding;
   }
 
   /** Ends a response that is whole and only waits for the rest of its request. False: there is none. */

@@ -31,7 +31,7 @@ export function limitChunkExtensions(
     setImmediate(() => {
       isDue = false;
       // Bytes after the body may be the next request, and bytes discarded after an early response are not counted.
-      if (request.complete || request.destroyed || turn.down.isLingering) return;
+      if (request.complete || request.destroyed || turn.down.isDiscarding) return;
       // Unread content would be mistaken for extensions.
       if (request.readableLength > 0 || socket.readableLength > 0) return;
       const { chunkExtensionBytes } = limits();

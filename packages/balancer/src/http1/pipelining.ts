@@ -36,7 +36,7 @@ export class PipelinedRequest {
         return request.complete;
       },
     };
-    this.down = new ClientDownstream(request, response);
+    this.down = new ClientDownstream(request, response, this.body);
     // The parser pushes null behind the last byte. The 'end' event comes much later if the body waits for the app.
     request.push = (chunk, encoding) => {
       if (chunk === null) this.receivedMs = performance.now();

@@ -67,14 +67,8 @@ export class Http2Request implements IncomingRequest {
     this.#progress = progress;
     this.#isEnded = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
     this.mayBeLarge = !this.#isEnded && !(Number(fields['content-length']) <= streamWindowBytes);
-    const body = { stream, bytesRead: 0, isWhole: this.#isEnded };
-    this.body = body;
-    this.down = new Http2Downstream(stream, body, fields.te !== undefined);
-    if (this.#isEnded) return;
-    // Node also emits 'end' for a reset stream. A body that ends after its response does not count as complete either.
-    stream.once('end', () => {
-      body.isWhole = !stream.closed && !this.down.isEnded;
-    });
+    this.body = this.#isEnded ? { stream, bytesRead: 0, isWhole: true } : openBody(stream, () => this.down.isEnded);
+    this.down = new Http2Downstream(stream, this.body, fields.te !== undefined);
   }
 
   get logged(): LoggedRequest {
@@ -118,6 +112,30 @@ export class Http2Request implements IncomingRequest {
     this.#rate = new BodyRate(bytesRead, limits);
     return false;
   }
+}
+
+/**
+ * Node also emits 'end' for a reset stream, and its client ends a stream just before it resets it. So a body is whole if the stream is
+ * still open at 'end'. After the response the body's own end closes the stream, so there it is enough that the client has sent that end.
+ */
+function openBody(stream: ServerHttp2Stream, hasResponded: () => boolean): BodySource {
+  let hasLastFrame = false;
+  let isRead = false;
+  const { push } = stream;
+  stream.push = (chunk) => {
+    hasLastFrame ||= chunk === null && !stream.closed;
+    return push.call(stream, chunk);
+  };
+  stream.once('end', () => {
+    isRead = !stream.closed;
+  });
+  return {
+    stream,
+    bytesRead: 0,
+    get isWhole() {
+      return isRead || (hasLastFrame && hasResponded());
+    },
+  };
 }
 
 /** Names and values must also be valid in HTTP/1.1, or one line could become two (RFC 9113 §8.2.1, §10.3). */

@@ -144,7 +144,7 @@ function acceptedBytesOf(socket: Socket): number {
 /** Whether the request body has fallen below the minimum rate. */
 function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number): boolean {
   const turn = lastPipelined(watched.socket);
-  if (turn === null || turn.body.isWhole || turn.down.isLingering) {
+  if (turn === null || turn.body.isWhole || turn.down.isDiscarding) {
     watched.body = null;
     watched.rate = null;
     return false;

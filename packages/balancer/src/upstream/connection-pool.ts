@@ -1,6 +1,6 @@
 import { connect, type NetConnectOpts, type Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
-import { assert, internalHeaders } from '@limpet/core';
+import { internalHeaders } from '@limpet/core';
 import { platform } from '@limpet/transport';
 import {
   type BodyChunk,
@@ -13,7 +13,7 @@ import {
 } from '../connection/bytes.ts';
 import { guardEvents } from '../connection/exceptions.ts';
 import { notWritableError, splitLines } from '../http/header-lines.ts';
-import type { Upload } from '../http/request-body.ts';
+import { Upload } from '../http/request-body.ts';
 import type { OutgoingHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import type { BudgetConsumer, ConnectionBudget } from '../limits/concurrency.ts';
@@ -25,8 +25,10 @@ import {
   connectionWaitMs,
   externalKeepAliveMs,
   singleReadBytesMax,
+  unreadMs,
 } from '../limits/limits.ts';
 import { type ReceivedHead, ResponseReader, type ResponseSink } from './response-reader.ts';
+import { sendUpload } from './send-upload.ts';
 
 /** Sends a request and reports its response: this file's `ConnectionPool`, an `UndiciClient`, or a client's `WebSocketUpgrade`. */
 export interface UpstreamClient {
@@ -52,6 +54,8 @@ export interface OutgoingRequest {
 export interface ExchangeController {
   /** If the worker dies before it has read the request, the exchange fails with `unreadError`. */
   readonly provesUnread?: boolean;
+  /** An upload goes on after the app's response. */
+  readonly finishesUploads?: boolean;
   abort(reason: Error): void;
   /** Half-closes the connection. The response is still read, and the connection is not used again. A handshake has no such step. */
   hangUp?(): void;
@@ -74,8 +78,8 @@ export interface ResponseHandler {
 }
 
 /**
- * The connections to one worker, or to one address of an external upstream, for requests whose body has been read completely. Routers bound how
- * many requests wait here (`isFull`).
+ * The connections to one worker, or to one address of an external upstream. Routers bound how many requests wait here (`isFull`).
+ * An upload is the last request of its connection, because the app may never read its end.
  */
 export class ConnectionPool implements UpstreamClient, BudgetConsumer {
   readonly #endpoint: Endpoint;
@@ -283,6 +287,7 @@ class ExchangeControl implements ExchangeController {
   connection: UpstreamConnection | null;
   isPaused = false;
   provesUnread = false;
+  readonly finishesUploads = true;
 
   constructor(connection: UpstreamConnection) {
     this.connection = connection;
@@ -326,6 +331,7 @@ class UpstreamConnection implements ResponseSink {
   /** The last final head, if the end of the connection ends its body. */
   #untilClose: ResponseHead | null = null;
   #keepAlive = '';
+  #upload: Upload | null = null;
   /** The length of the last request, of which the worker may have left a part unread. */
   #lastBytes = 0;
   /** How long it may be idle. */
@@ -379,6 +385,7 @@ class UpstreamConnection implements ResponseSink {
   /** Ends the connection, and the exchange on it if there is one. */
   fail(error: Error): void {
     this.socket.destroy();
+    this.#upload?.destroy();
     this.#leave()?.failed(error);
   }
 
@@ -387,6 +394,8 @@ class UpstreamConnection implements ResponseSink {
     if (head.status >= 200) {
       this.timeoutMs = 0;
       this.#isLast = isLast;
+      // A refusal by Limpet needs no body, and an unread body can still be sent to another node.
+      if (head.verdict !== undefined) this.#upload?.destroy();
       this.#untilClose = head.isUntilClose ? head : null;
       if (this.#endpoint.isExternal) {
         if (keepAlive.length !== this.#keepAlive.length || !keepAlive.startsWith(this.#keepAlive))
@@ -418,7 +427,6 @@ class UpstreamConnection implements ResponseSink {
 
   #write(writer: SocketWriter, request: OutgoingRequest): void {
     const { head, body, handler, timeoutMs } = request;
-    assert(body instanceof Buffer, 'undici sends the long bodies');
     this.checks = 0;
     this.timeoutMs = timeoutMs;
     const control = new ExchangeControl(this);
@@ -426,6 +434,13 @@ class UpstreamConnection implements ResponseSink {
     this.#reader.begin(head.method);
     handler.started(control);
     if (this.#handler === null) return;
+    if (body instanceof Upload) {
+      writeRequestHead(messageBuffer.begin(), request, body.declaredLength);
+      writer.send(messageBuffer);
+      this.#upload = body;
+      sendUpload(this.socket, body, (error) => this.fail(error));
+      return;
+    }
     writeRequestHead(messageBuffer.begin(), request, body.length);
     if (body.length > 0) messageBuffer.bytes(body);
     const { length } = messageBuffer;
@@ -437,7 +452,7 @@ class UpstreamConnection implements ResponseSink {
   /** Linux resets a Unix socket only if its peer has closed with unread bytes (contributing/design.md). After EPIPE no byte was written. */
   #onError(error: NodeJS.ErrnoException): void {
     const isReset = error.code === 'ECONNRESET';
-    if (isReset && this.#endpoint.isExternal) this.#end(error);
+    if (isReset && (this.#endpoint.isExternal || this.#upload !== null)) this.#end(error);
     else this.fail(this.#control?.provesUnread && (isReset || error.code === 'EPIPE') ? unreadError : error);
   }
 
@@ -447,11 +462,20 @@ class UpstreamConnection implements ResponseSink {
     if (fault !== null) this.fail(Object.assign(new Error(fault), { code: 'LIMPET_NO_ANSWER' }));
     // Released only after the whole read, so that extra bytes after a response are not taken for the next response.
     else if (this.#handler === null && !this.isClosed) {
+      if (this.#upload !== null) this.#closeAfter(this.#upload);
       // After an early response the upstream may take the rest of the body for a request.
-      if (this.#isLast || this.socket.writableLength > 0 || this.socket.writableEnded) this.socket.destroy();
+      else if (this.#isLast || this.socket.writableLength > 0 || this.socket.writableEnded) this.socket.destroy();
       else this.#onIdle(this);
     }
     return true;
+  }
+
+  /** A worker closes the connection if its app reads no more. The timeout is for one that does not. */
+  #closeAfter(upload: Upload): void {
+    this.socket.setTimeout(unreadMs).on('timeout', () => this.socket.writableLength > 0 && this.socket.destroy());
+    if (upload.readableEnded) this.socket.destroySoon();
+    else if (upload.destroyed) this.socket.destroy();
+    else upload.once('end', () => this.socket.destroySoon());
   }
 
   /** Large pieces are read into memory of their own, and passed on without a copy. */
@@ -513,11 +537,11 @@ const afterHost = encode('\r\nconnection: keep-alive\r\n');
 const beforeId = encode(`${internalHeaders.request}: `);
 const beforeLength = encode('content-length: ');
 
-/** Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them. */
+/** Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them. `bodyBytes`: null for chunks. */
 function writeRequestHead(
   message: MessageBuffer,
   { head, requestId, lastLines }: OutgoingRequest,
-  bodyBytes: number,
+  bodyBytes: number | null,
 ): void {
   message.text(head.method).text(' ');
   if (head.pathBytes === undefined) message.text(head.path);
@@ -526,7 +550,8 @@ function writeRequestHead(
   head.lines.writeTo(message);
   if (requestId !== null) message.bytes(beforeId).range(requestId).text('\r\n');
   message.text(lastLines);
-  if (bodyBytes > 0 || expectsBody(head.method)) message.bytes(beforeLength).number(bodyBytes).text('\r\n');
+  if (bodyBytes === null) message.text('transfer-encoding: chunked\r\n');
+  else if (bodyBytes > 0 || expectsBody(head.method)) message.bytes(beforeLength).number(bodyBytes).text('\r\n');
   message.text('\r\n');
 }
 

@@ -30,9 +30,10 @@ import {
   unreadError,
 } from './connection-pool.ts';
 import { readHeadsFirst } from './normalize-head.ts';
+import { readAfterFailedWrite } from './send-upload.ts';
 
 /**
- * Sends what `ConnectionPool` does not: long bodies, https, unusual requests to external upstreams, and everything with `--lane careful`.
+ * Sends what `ConnectionPool` does not: https, uploads and unusual requests to external upstreams, and whole bodies with `--lane careful`.
  *
  * - `shared`: keep-alive connections for all clients.
  * - `dedicated`: for one client that has authenticated its connection. Closing it would sign the user out, so it is kept as long as the
@@ -86,7 +87,9 @@ export class UndiciClient implements UpstreamClient {
       ...(this.#use === 'dedicated' && { reset: false }),
     };
     const bodyBytes = isUpload ? Number.POSITIVE_INFINITY : body.length;
-    this.#dispatcher.dispatch(options, new UndiciExchange(head.method, bodyBytes, handler, this.#endpoint));
+    const exchange = new UndiciExchange(head.method, bodyBytes, handler, this.#endpoint);
+    exchange.isLast = isUpload && this.#use === 'shared';
+    this.#dispatcher.dispatch(options, exchange);
     if (this.#use === 'single-use') this.close();
   }
 
@@ -111,6 +114,8 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   /** Null once the exchange is over. */
   connection: UndiciConnection | null = null;
   provesUnread = false;
+  /** The connection is not used again, because the upstream may have left the end of an upload unread. */
+  isLast = false;
   readonly #method: string;
   readonly #bodyBytes: number;
   readonly #handler: ResponseHandler;
@@ -174,7 +179,7 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
       if (head?.isUntilClose && socket && isCutByReset(head, socket, this.#endpoint)) this.#handler.failed(hasClosed);
       else this.#handler.end(((rawTrailers ?? []) as Buffer[]).map((part) => part.toString('latin1')));
     });
-    if (socket?.writableEnded) socket.destroy();
+    if (this.isLast || socket?.writableEnded) socket?.destroy();
   }
 
   onResponseError(_: unknown, error: NodeJS.ErrnoException): void {
@@ -295,20 +300,3 @@ const connectWithinBudget =
       });
     });
   };
-
-/**
- * A server that refuses an upload responds and closes, and the next write fails. Node would then destroy the socket with the response
- * unread. So such a write never completes, and reading ends the exchange: with the response, or with the end of the connection.
- */
-function readAfterFailedWrite(socket: Socket, onFailed: () => void): void {
-  type Done = (error?: NodeJS.ErrnoException | null) => void;
-  const unlessClosed =
-    (done: Done): Done =>
-    (error) => {
-      if (socket.destroyed || (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET')) done(error);
-      else onFailed();
-    };
-  const { _write: write, _writev: writev } = socket;
-  socket._write = (chunk, encoding, done) => write.call(socket, chunk, encoding, unlessClosed(done));
-  socket._writev = (chunks, done) => writev?.call(socket, chunks, unlessClosed(done));
-}

@@ -26,6 +26,8 @@ export class Loan {
   readonly before: ByteCounts;
   /** Its counts now, or at the end of this request. */
   after: ByteCounts;
+  /** Not `writableEnded`, because an app may set `finished` itself, and then write its response to the socket. */
+  #isEnded = false;
 
   constructor(socket: Socket, req: IncomingMessage, res: ServerResponse, before: ByteCounts) {
     this.socket = socket;
@@ -33,11 +35,14 @@ export class Loan {
     this.res = res;
     this.before = before;
     this.after = socket;
+    res.on('prefinish', () => {
+      this.#isEnded = true;
+    });
   }
 
   /** Bytes after the end of a response would begin the next one. */
   get mayWrite(): boolean {
-    return this.res?.writableEnded === false;
+    return this.res !== null && !this.#isEnded;
   }
 
   /** While its body still arrives, the connection is this request's. */

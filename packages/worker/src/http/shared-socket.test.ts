@@ -47,6 +47,15 @@ async function serve(app: RequestListener): Promise<Site> {
   return { server, port, ask };
 }
 
+test('an app that sets `finished` can write its response to the socket, and one that has ended it cannot add to it', async () => {
+  const { ask } = await serve(({ socket, url }, res) => {
+    if (url === '/ended') res.end('whole');
+    else Object.assign(res.writeHead(200, { 'content-length': 3 }), { finished: true }).flushHeaders();
+    socket.write('raw');
+  });
+  expect([await ask('192.0.2.1', '/ended'), await ask('192.0.2.2')]).toEqual(['whole', 'raw']);
+});
+
 describe('a socket that the app keeps after its response', () => {
   test("shows its own client's address, properties and bytes, and is closed", async () => {
     const kept: (Socket & { user?: string | undefined })[] = [];

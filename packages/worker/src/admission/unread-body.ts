@@ -1,0 +1,72 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { replayBytesMax } from '@limpet/core';
+import { InputTimeout } from '@limpet/transport';
+
+const checkMs = 250;
+/** How long a body may lie unread if the app has refused it, or has no listener for it. Many clients read a response only after their upload. */
+const unwantedMs = 500;
+/** The same for any other body. Node's own server allows its `keepAliveTimeout`. */
+const pausedMs = 30_000;
+
+/** What the app does with a body that still arrives after its response. */
+export interface BodyUse {
+  readonly status: number;
+  /** The request has a listener for its data. */
+  readonly hasReader: boolean;
+  /** How long the app has left the body unread. */
+  readonly unreadMs: number;
+}
+
+/** Whether the worker ends the connection, so that the balancer discards the rest of the body. */
+export function isAbandoned({ status, hasReader, unreadMs }: BodyUse): boolean {
+  if (!hasReader && status >= 300) return true;
+  return unreadMs >= (hasReader && status < 400 ? pausedMs : unwantedMs);
+}
+
+/**
+ * Follows a body that is incomplete when its response has been sent, and calls `onOver` when the app has read it, or never will. Node no
+ * longer watches such a request, so the app would get no event for a cut. `socket`: the connection from the balancer.
+ */
+export function followUnreadBody(req: IncomingMessage, res: ServerResponse, socket: Socket, onOver: () => void): void {
+  // The balancer may have sent a small body whole, and then sends its next request on this connection.
+  const isSmall = Number(req.headers['content-length']) <= replayBytesMax;
+  if (isSmall) readWithoutBackpressure(req, socket);
+  let takenBytes = 0;
+  let unreadMs = 0;
+  const hasReader = (): boolean => req.listenerCount('data') + req.listenerCount('readable') > 0;
+  const end = (): void => {
+    timer.clear();
+    req.off('close', end);
+    socket.off('close', onClose);
+    onOver();
+  };
+  const onClose = (): void => {
+    if (req.complete) return;
+    end();
+    // Node discards a body that flows to no listener, and then nobody has lost anything.
+    if (hasReader() || !req.readableFlowing) req.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' }));
+  };
+  const check = (): void => {
+    if (!isAbandoned({ status: res.statusCode, hasReader: hasReader(), unreadMs })) return;
+    if (req.complete) end();
+    else if (!isSmall) socket.destroy();
+  };
+  const timer = new InputTimeout(() => {
+    // Once the body is complete, further bytes are the next request's.
+    const taken = (req.complete ? 0 : socket.bytesRead) - req.readableLength;
+    unreadMs = req.readableLength > 0 && taken === takenBytes ? unreadMs + checkMs : 0;
+    takenBytes = taken;
+    timer.refresh();
+    check();
+  }, checkMs).unref();
+  req.once('close', end);
+  socket.once('close', onClose);
+  check();
+}
+
+function readWithoutBackpressure(req: IncomingMessage, socket: Socket): void {
+  const { push } = req;
+  req.push = (chunk, encoding) => push.call(req, chunk, encoding) || true;
+  socket.resume();
+}

@@ -1,0 +1,45 @@
+// Responds to each POST before it has read the body. `GET /seen/<name>` tells what has become of that body.
+import { createHash } from 'node:crypto';
+import { appendFileSync } from 'node:fs';
+import { Writable } from 'node:stream';
+import express from 'express';
+import session from 'express-session';
+
+const seen = new Map();
+const app = express();
+app.use(session({ secret: 'uploads', resave: false, saveUninitialized: false }));
+app.get('/seen/:name', (req, res) => res.json(seen.get(req.params.name) ?? null));
+app.get('/uploads', (req, res) => res.json(req.session.uploads));
+
+app.post('/read/:name', (req, res) => {
+  const { status = 202, pauseMs = 0, file } = req.query;
+  const hash = createHash('sha256');
+  const write = (_chunk, _encoding, done) => (pauseMs ? setTimeout(done, pauseMs) : done());
+  const record = (end) => {
+    seen.set(req.params.name, end);
+    if (file) appendFileSync(file, end);
+  };
+  req.pipe(new Writable({ write }));
+  req.on('data', (chunk) => hash.update(chunk)).on('end', () => record(hash.digest('hex')));
+  req.on('error', ({ code }) => record(code));
+  req.session.uploads = (req.session.uploads ?? 0) + 1;
+  res.status(Number(status)).end('taken');
+});
+
+app.post('/stop/:status', (req, res) => {
+  req.once('data', () => {
+    req.pause();
+    setTimeout(() => res.status(Number(req.params.status)).end('enough'), 20);
+  });
+});
+
+app.get('/by-hand', (req, res) => {
+  res.finished = true;
+  req.socket.write('HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\n"raw"');
+});
+app.get('/own-call', async (_, res) =>
+  res.json(await (await fetch(`http://localhost:${process.env.PORT}/by-hand`)).json()),
+);
+
+app.post('/unread', (_, res) => res.status(401).end('who?'));
+app.listen(process.env.PORT);
