@@ -260,7 +260,7 @@ describe('a service of 0.9.0, behind Caddy', () => {
       expect(await host.run('npx limpet service install')).toContain('shop serves on 127.0.0.1:8080');
     });
     expect(await visit(host)).toBe('visit 2');
-    expect(await host.run('systemctl cat shop.service')).toMatch(/^(?!.*LIMPET_HANG).*LIMPET_SESSION_SYNC=1s/s);
+    expect(await host.run('systemctl cat shop.service')).not.toMatch(/LIMPET_(?:HANG|SESSION_SYNC|STOP_TIMEOUT)/);
   });
 
   test('changes over to --domain and back, and keeps its sessions', async () => {

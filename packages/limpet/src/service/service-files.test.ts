@@ -12,7 +12,6 @@ const shop: ServicePlan = {
   addresses: ['127.0.0.1:8080'],
   stopSeconds: 152,
   hookCommand: '/srv/shop/node_modules/limpet/bin/limpet.js',
-  defaults: ['LIMPET_STOP_TIMEOUT=60s', 'LIMPET_SESSION_SYNC=1s'],
 };
 
 describe('the files of a service', () => {
