@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-const read = async (name: string, text: string) => {
+const read = async (name: string, text: string | Buffer) => {
   writeFileSync(join(folder, name), text);
   const file = await readConfigFile(null, folder);
   rmSync(join(folder, name));
@@ -106,10 +106,22 @@ test.each([
     `{ "pools": ${'['.repeat(40)}${']'.repeat(40)} }`,
   ],
   ['a value contains itself, or is nested more than 32 levels deep', 'json', '['.repeat(100_000)],
-  ['a value is nested too deeply', 'yaml', '- '.repeat(10_000)],
+  ['a value is nested more than 32 levels deep at line 1', 'yaml', '- '.repeat(10_000)],
+  ['a value is nested more than 32 levels deep at line 1', 'yaml', '{'.repeat(2 ** 20)],
+  // With an error for each bracket, this would take minutes.
+  ['Unexpected flow-seq-end token in YAML', 'yaml', ']'.repeat(2 ** 20)],
   ['it is larger than 1 MiB', 'yaml', '#'.repeat(2 ** 20 + 1)],
 ])('says that %s in a .%s file', async (cause, ending, text) => {
   await expect(read(`limpet.config.${ending}`, text)).rejects.toThrow(cause);
+});
+
+test.each([
+  ['yaml', '# Schlüssel\nhost: a', 'host: ü'],
+  ['json', '// Schlüssel\n{ "host": "a" }', '{ "host": "ü" }'],
+])('takes Latin-1 in a comment of a .%s file, and refuses it in a value', async (ending, comment, value) => {
+  const readLatin = (text: string) => read(`limpet.config.${ending}`, Buffer.from(text, 'latin1'));
+  expect(await readLatin(comment)).toEqual({ host: 'a' });
+  await expect(readLatin(value)).rejects.toThrow(/host.* is not UTF-8: save the file as UTF-8/);
 });
 
 const numbered = (count: number, line: (at: number) => string): string =>

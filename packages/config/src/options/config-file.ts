@@ -2,10 +2,10 @@ import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
-import { findLine } from '../parsing/fields.ts';
+import { findLine, show } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
 import { parseYaml } from '../parsing/yaml-text.ts';
-import { readText, textBytesMax } from './text-files.ts';
+import { notUtf8, readText, textBytesMax, undecoded } from './text-files.ts';
 import { describeUntrusted, findUntrusted } from './trusted-path.ts';
 
 export interface ConfigFile {
@@ -84,6 +84,9 @@ export async function readConfigFile(
   }
   const [deep] = Object.entries(values).find(([, value]) => isTooDeep(value)) ?? [];
   if (deep !== undefined) throw refuse(path, `"${deep}" ${tooDeep}`);
+  const isDamaged = (entry: unknown): boolean => 'lineOf' in lines && JSON.stringify(entry).includes(undecoded);
+  const [damaged] = Object.entries(values).find(isDamaged) ?? [];
+  if (damaged !== undefined) throw refuse(path, `${show(damaged)} has text that ${notUtf8}`);
   const file: ConfigFile = { path, folder: dirname(path), values: { ...values }, ...lines };
   const { app = null } = file.values;
   if (app === null) return file;
@@ -109,7 +112,8 @@ async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
   if (!existsSync(path)) throw refuse(path, 'there is no such file');
   const kind = extname(path).toLowerCase();
   try {
-    if (kind === '.yaml' || kind === '.yml') return await parseYaml(await loader.readText(path), textBytesMax);
+    if (kind === '.yaml' || kind === '.yml')
+      return await parseYaml(await loader.readText(path), textBytesMax, depthMax);
     if (kind === '.json' || kind === '.jsonc') {
       const { value, keys } = parseJson(await loader.readText(path));
       return { values: value, lineOf: (wanted) => findLine(keys, wanted) };

@@ -10,7 +10,17 @@ export const textBytesMax = mib;
 /** Linux starts no program with a longer variable or argument (MAX_ARG_STRLEN). The name, the `=` and a final NUL count too. */
 const variableBytesMax = 128 * kib;
 
-/** Reads no more than `textBytesMax`, also from a pipe or a device, whose size is unknown. Throws if there is more, or if it is not UTF-8. */
+/** dotenv's time grows with the square of this number. */
+const blankLinesMax = 1_000;
+
+/** What a byte becomes that is not UTF-8. */
+export const undecoded = '\ufffd';
+export const notUtf8 = 'is not UTF-8: save the file as UTF-8';
+
+/**
+ * Reads no more than `textBytesMax`, also from a pipe or a device, whose size is unknown, and throws if there is more. A comment may have
+ * any encoding, so the caller has to look for `undecoded` in what it uses.
+ */
 export function readText(path: string): string {
   const bytes = Buffer.allocUnsafe(textBytesMax + 1);
   const fd = openSync(path, 'r');
@@ -28,17 +38,24 @@ export function readText(path: string): string {
 
 /** The text without a byte order mark, and with the line ends of Unix. */
 function decodeText(bytes: Uint8Array): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replace(/\r\n?/g, '\n');
-  } catch {
-    throw new Error('its encoding is not UTF-8: save it as UTF-8');
-  }
+  const text = new TextDecoder().decode(bytes);
+  // Nothing of UTF-16 would be taken for a name.
+  if (/^(?:\ufffd{2}|.?\0)/s.test(text)) throw new Error(`its encoding ${notUtf8}`);
+  return text.replace(/\r\n?/g, '\n');
 }
 
 /** Only `--env-file` needs the parser, so no other command loads it. */
 function parseVariables(text: string): Readonly<Record<string, string>> {
   const { parse }: typeof dotenv = createRequire(import.meta.url)('dotenv');
-  return parse(text);
+  for (const [blanks] of text.matchAll(/\s{2,}/g))
+    if (blanks.length > blankLinesMax && blanks.split(/[\n\u2028\u2029]/).length - 2 > blankLinesMax)
+      throw new Error(`it has more than ${blankLinesMax} blank lines in a row: remove them`);
+  const variables = parse(text);
+  // dotenv skips a line whose name has not decoded, and reads it with a letter in that place.
+  const spelt = text.includes(undecoded) ? parse(text.replaceAll(undecoded, '_')) : variables;
+  const damaged = Object.keys(spelt).find((name) => spelt[name] !== variables[name]);
+  if (damaged !== undefined) throw new Error(`the variable ${show(damaged)} has text that ${notUtf8}`);
+  return variables;
 }
 
 /**

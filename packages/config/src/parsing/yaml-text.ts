@@ -1,4 +1,4 @@
-import type { ErrorCode } from 'yaml';
+import type * as yaml from 'yaml';
 import { findLine, type KeyPosition, problemsMax } from './fields.ts';
 import { mib } from './quantities.ts';
 
@@ -7,26 +7,24 @@ export interface ParsedYaml {
   lineOf(keys: readonly string[]): number | null;
 }
 
-const remedies: { readonly [Code in ErrorCode]?: string } = {
+const remedies: { readonly [Code in yaml.ErrorCode]?: string } = {
   BLOCK_AS_IMPLICIT_KEY:
     ': put the value in quotes if it ends with a colon, or has one before a space; otherwise check the indentation',
   BAD_SCALAR_START: ': put the value in quotes',
 };
 
-/** In place of the parser's words, which are about its own options and its stack. */
-const causes: { readonly [Code in ErrorCode]?: string } = {
+/** In place of the parser's words, which are about its own options. */
+const causes: { readonly [Code in yaml.ErrorCode]?: string } = {
   NON_STRING_KEY: 'a key is no plain text',
-  RESOURCE_EXHAUSTION: 'a value is nested too deeply',
 };
 
 /** Throws an error that lists the mistakes with their lines. `lengthMax` limits the text that the aliases stand for. */
-export async function parseYaml(text: string, lengthMax: number): Promise<ParsedYaml> {
+export async function parseYaml(text: string, lengthMax: number, depthMax: number): Promise<ParsedYaml> {
   // The parser is loaded only when there is a YAML file.
-  const { isAlias, isCollection, isMap, isNode, isPair, isScalar, isSeq, LineCounter, parseDocument } = await import(
-    'yaml'
-  );
+  const library = await import('yaml');
+  const { isAlias, isCollection, isMap, isNode, isPair, isScalar, isSeq, LineCounter, parseDocument } = library;
   const lines = new LineCounter();
-  const document = parseDocument(withPlainBlanks(text), {
+  const options = {
     merge: true,
     // Tags such as !!binary would produce values that a JSON file cannot express.
     resolveKnownTags: false,
@@ -35,7 +33,9 @@ export async function parseYaml(text: string, lengthMax: number): Promise<Parsed
     uniqueKeys: false,
     prettyErrors: false,
     lineCounter: lines,
-  });
+  };
+  const source = untilGivenUp(library, withPlainBlanks(text), depthMax);
+  const document = withoutStackTraces(() => parseDocument(source, options));
   const problems: { readonly at: number; readonly why: string; readonly remedy: string }[] = [];
   const report = (at: number | undefined, why: string, remedy = ''): void =>
     void problems.push({ at: at ?? 0, why, remedy });
@@ -106,6 +106,36 @@ export async function parseYaml(text: string, lengthMax: number): Promise<Parsed
   };
   // A file that is empty or has only comments sets no options.
   return { values: document.toJS() ?? {}, lineOf: (keys) => findLine(placesIn(document.contents), keys) };
+}
+
+/**
+ * The text up to the stray token after which no more mistakes would be listed, because the parser makes an error object for each. Throws if
+ * the text is nested too deeply: the parser recurses, and the end of the stack can abort Node.
+ */
+function untilGivenUp({ Lexer, Parser }: typeof yaml, text: string, depthMax: number): string {
+  const parser = new Parser();
+  let strays = 0;
+  for (const lexeme of new Lexer().lex(text)) {
+    for (const { type } of parser.next(lexeme)) if (type === 'error') strays += 1;
+    if (strays > problemsMax) return text.slice(0, parser.offset);
+    // Besides the collections, the stack has the document and a scalar. The caller checks the exact depth of the values.
+    if (parser.stack.length > 2 * depthMax)
+      throw new Error(
+        `a value is nested more than ${depthMax} levels deep at line ${text.slice(0, parser.offset).split('\n').length}`,
+      );
+  }
+  return text;
+}
+
+/** Most of the parser's time for a file full of mistakes would go into their stack traces. */
+function withoutStackTraces<Result>(parse: () => Result): Result {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return parse();
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }
 
 /** Text copied from web pages may have no-break spaces around a key, which YAML would read as part of a string. */
