@@ -88,16 +88,18 @@ export class Background {
     return this.isIndexCurrent && this.why === null;
   }
 
-  /** Compacts for a commit that would otherwise be refused, so only the amount is limited. */
+  /** Compacts for a commit that would otherwise be refused, so only the amount is limited, and it waits for the disk. */
   compactNow(hasRoom: () => boolean): void {
     const { sessions, handedOver } = this.#parts;
-    const source = sessions.rewriteSource;
+    const [{ log }, source] = [this.#options, sessions.rewriteSource];
     try {
+      log.freeNow();
       if (!handedOver.isFresh)
         this.#urgently(
-          (bytes) => !hasRoom() && this.#options.log.maintenance.compact(bytes, source),
+          (bytes) => !hasRoom() && (log.maintenance.compact(bytes, source) || log.freeNow()),
           Number.POSITIVE_INFINITY,
         );
+      if (!hasRoom()) log.freeNow();
     } catch (error) {
       this.#fail(error);
     }

@@ -11,6 +11,7 @@ import {
 import { type Engine, matcherOf, randomRequestId } from '@limpet/session';
 import type { ReceivedNote } from '../files/log-set.ts';
 import type { Note } from '../files/record-body.ts';
+import type { SessionLog } from '../files/session-log.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import { eachInSlices, type SessionSource } from './session-scanner.ts';
 
@@ -20,6 +21,7 @@ type EndAllResult = Pick<Note & { readonly kind: 'ended-all' }, 'sessions' | 'is
 export interface EndAllOptions {
   readonly address: string;
   readonly engine: Engine;
+  readonly log: Pick<SessionLog, 'isSynced' | 'sync'>;
   readonly survey: SessionSource;
   readonly ownership: Ownership;
   readonly send: (note: Note) => void;
@@ -29,6 +31,8 @@ export interface EndAllOptions {
 
 /** The pause before the next attempt, in milliseconds. */
 const againMs = 20;
+/** In a synced log each end waits for the disk, and so many share one sync. */
+const endsAtOnce = 5_000;
 const incomplete: EndAllResult = { sessions: 0, isWhole: false };
 
 /**
@@ -109,22 +113,36 @@ export class EndAll {
 
   async #endHere({ view, attribute, value }: EndAllRequest): Promise<EndAllResult> {
     if (!this.#knowsAllIn(view)) return incomplete;
-    const { survey } = this.#options;
+    const { survey, log } = this.#options;
     const matches = matcherOf(value);
     const renewed: SessionId[] = [];
     this.#renewed.add(renewed);
     let sessions = 0;
-    const endIfMatch = (id: SessionId): Promise<void> | undefined => {
-      const own = survey.record(id)?.attributes.get(attribute);
+    let hasFailed = false;
+    const ending: Promise<void>[] = [];
+    const untilEnded = (): Promise<unknown> => Promise.all(ending.splice(0));
+    const end = async (id: SessionId): Promise<void> => {
+      try {
+        if (await this.#end(id)) sessions += 1;
+      } catch {
+        hasFailed = true;
+      }
+    };
+    const endIfMatch = (id: SessionId): Promise<unknown> | undefined => {
+      const own = hasFailed ? undefined : survey.record(id)?.attributes.get(attribute);
       if (own === undefined || !matches(own)) return undefined;
-      return this.#end(id).then((hasEnded) => {
-        if (hasEnded) sessions += 1;
-      });
+      return ending.push(end(id)) < endsAtOnce ? undefined : untilEnded();
     };
     try {
       await eachInSlices(survey.ids(), endIfMatch);
-      for (const id of renewed) await endIfMatch(id);
-      return { sessions, isWhole: this.#knowsAllIn(view) };
+      // A session may get a new id until its end is committed.
+      while (ending.length + renewed.length > 0) {
+        for (const id of renewed.splice(0)) await endIfMatch(id);
+        await untilEnded();
+      }
+      // An earlier call may have ended sessions, and still wait for the disk.
+      if (log.isSynced) await log.sync();
+      return { sessions, isWhole: !hasFailed && this.#knowsAllIn(view) };
     } catch {
       return { sessions, isWhole: false };
     } finally {

@@ -7,7 +7,7 @@ interface LogWaiter {
   readonly late: () => void;
 }
 
-/** Requests that wait for records in other workers' logs. `retry` is called after each read of the logs. */
+/** Requests that wait for records in other workers' logs, or for a sign-out to reach the disk. `retry` is called after each read of the logs. */
 export class LogWaiters {
   readonly #waiters = new Set<LogWaiter>();
   readonly #now: () => number;

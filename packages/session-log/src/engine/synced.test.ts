@@ -2,7 +2,7 @@ import fs, { mkdtempSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type CommitInput, emptyInput } from '@limpet/core';
+import { type CommitInput, emptyInput, type SessionId } from '@limpet/core';
 import { encode, randomRequestId, type SessionHandle, type Verdict } from '@limpet/session';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { nodeFiles } from '../files/log-files.ts';
@@ -36,7 +36,7 @@ async function start() {
     syncBuiltinESMExports();
   });
   const nextSync = () => vi.waitFor(() => syncs.shift() ?? expect.unreachable(), { timeout: 60_000 });
-  return { users: users as [SessionHandle, ...SessionHandle[]], commit, nextSync, fsync };
+  return { users: users as [SessionHandle, ...SessionHandle[]], commit, nextSync, fsync, engine };
 }
 
 test.each([
@@ -70,9 +70,93 @@ test('sign-outs that arrive during a sync share the next one', async () => {
   expect(fsync).toHaveBeenCalledTimes(2);
 });
 
-test('a sign-out is not acknowledged if the disk fails', async () => {
-  const { users, commit, nextSync } = await start();
+test('a sign-out is not acknowledged if the disk fails, nor is its repetition', async () => {
+  const { users, commit, nextSync, engine, fsync } = await start();
   const verdict = commit(users[0], { destroy: true });
   (await nextSync())(new Error('EIO'));
   expect(await verdict).toMatchObject({ kind: 'unknown' });
+  expect(await engine.safe(users[0], randomRequestId())).toMatchObject({ kind: 'unknown' });
+  const opened = engine.open(users[0].id, randomRequestId());
+  expect(opened).toBeInstanceOf(Promise);
+  fsync.mockImplementation((_, done) => done(null));
+  expect(await opened).toBeNull();
+});
+
+test.each([
+  ['ends its session', { destroy: true }],
+  ['empties an attribute', setting('user', null)],
+])('after a sign-out that %s, a second click waits for the disk too, and other users do not', async (_, input) => {
+  const { users, commit, nextSync, engine } = await start();
+  const [ann, bob = ann] = users;
+  void commit(ann, input);
+  const settled = vi.fn();
+  // The request of the second click opens the session later, or has had it open.
+  const clicks = [engine.open(ann.id, randomRequestId()), engine.safe(ann, randomRequestId()), commit(ann, input)];
+  const all = Promise.all(clicks.map((click) => Promise.resolve(click).finally(settled)));
+  expect(engine.open(bob.id, randomRequestId())).toBe(bob);
+  const finish = await nextSync();
+  expect(settled).not.toHaveBeenCalled();
+  finish(null);
+  await all;
+});
+
+test('ends all sessions of a user before the first sync has ended', async () => {
+  const { users, nextSync, engine, fsync } = await start();
+  const ended = engine.endAll('user', encode('user', 'ann'));
+  // Only this worker's part counts here: the other takes no turns, and so does not reply.
+  ended.catch(() => {});
+  await nextSync();
+  await vi.waitFor(() => expect(users.filter(({ deleted }) => !deleted)).toEqual([]), { timeout: 60_000 });
+  expect(fsync.mock.calls.length).toBeLessThan(3);
+});
+
+/** A worker whose sessions take 70 % of its synced log. `overwrite` changes one of them, and expects that to be saved. */
+function startCrowded() {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-log-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const bytesMax = 4 * 1024 * 1024;
+  const [worker, other] = ring.map((node) => new EngineWorker(folder, node, nodeFiles, bytesMax, true)) as [
+    EngineWorker,
+    EngineWorker,
+  ];
+  for (const one of [other, worker]) one.turn();
+  const ids: SessionId[] = [];
+  while (worker.log.sizes.live < 0.7 * bytesMax) ids.push(worker.request(null, 5_000).id);
+  const overwrite = (at: number) => worker.request(ids[(at * at * 7_919) % ids.length] ?? null, 5_000);
+  return { worker, overwrite, bytesMax };
+}
+
+test('a crowded log frees many segments with one sync', async () => {
+  const { worker, overwrite, bytesMax } = startCrowded();
+  for (let at = 0; worker.log.sizes.log < 0.82 * bytesMax; at += 1) overwrite(at);
+  const unlink = vi.spyOn(nodeFiles, 'unlinkSync');
+  onTestFinished(() => unlink.mockRestore());
+  while (worker.log.maintenance.compact(64 * 1024));
+  expect(unlink).not.toHaveBeenCalled();
+  await worker.log.sync();
+  expect(unlink.mock.calls.length).toBeGreaterThan(10);
+});
+
+test('a crowded log refuses no write that grows nothing, however slow the background sync is, and stays within its limit', () => {
+  const { worker, overwrite, bytesMax } = startCrowded();
+  const steps: string[] = [];
+  const spies = [
+    vi.spyOn(fs, 'fsyncSync').mockImplementation(() => void steps.push('sync')),
+    vi.spyOn(nodeFiles, 'unlinkSync').mockImplementation((path) => {
+      steps.push('delete');
+      rmSync(path);
+    }),
+  ];
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  // No sync in the background can end within this loop.
+  for (let at = 0; at < 1_500; at += 1) {
+    overwrite(at);
+    if (at % 5 === 0) worker.turn();
+    expect(worker.log.sizes.log).toBeLessThan(bytesMax);
+  }
+  expect([...new Set(steps)]).toEqual(['sync', 'delete']);
 });

@@ -67,48 +67,67 @@ export interface CompactionParts {
   readonly freed: () => void;
 }
 
-/** Rewrites the sessions that need the oldest segment of this process's log, and deletes it. */
+/**
+ * Rewrites the sessions that need the oldest segment of this process's log, and deletes it. While rewritten segments wait for the disk, it
+ * goes on with the next ones, so that one sync frees many.
+ */
 export class Compaction {
   readonly #parts: CompactionParts;
+  readonly #hasRoomFor: (bytes: number) => boolean;
   #scan: SegmentScan | null = null;
-  #isDeleting = false;
+  /** No session needs this segment, or one before it. */
+  #rewritten = 0;
+  /** The deletions that wait for the disk. */
+  #waiting = 0;
 
-  constructor(parts: CompactionParts) {
+  /** `hasRoomFor`: whether so many bytes of copies fit without the reserve, which is only enough for one segment of each log. */
+  constructor(parts: CompactionParts, hasRoomFor: (bytes: number) => boolean) {
     this.#parts = parts;
+    this.#hasRoomFor = hasRoomFor;
+  }
+
+  /** The size of the segments that only wait for their deletion. */
+  get rewrittenBytes(): number {
+    return this.#parts.writer.bytesThrough(this.#rewritten);
   }
 
   /** Does about `bytesMax` of work, and returns true if more is ready. `rewrite` appends a whole session, or returns false. */
   step(bytesMax: number, isDue: () => boolean, rewrite: (key: Uint8Array) => boolean): boolean {
-    const scan = this.#isDeleting ? null : (this.#scan ?? this.#begin(isDue));
+    // The last sync or deletion has failed.
+    if (this.#waiting === 0 && this.rewrittenBytes > 0) return this.#delete();
+    const scan = this.#scan ?? this.#begin(isDue);
     if (scan === null || !scan.step(bytesMax, rewrite)) return false;
-    return !scan.isDone || this.#delete(scan.segment);
+    if (!scan.isDone) return true;
+    [this.#scan, this.#rewritten] = [null, scan.segment];
+    return this.#delete();
   }
 
   #begin(isDue: () => boolean): SegmentScan | null {
     const { index, log, writer } = this.#parts;
     if (!isDue()) return null;
     if (writer.oldest === null) writer.roll();
-    this.#scan = writer.oldest === null ? null : new SegmentScan(index, log.number, writer.oldest);
+    const next = writer.sealedAfter(this.#rewritten);
+    if (next === null || (this.#waiting > 0 && !this.#hasRoomFor(log.liveIn.get(next) ?? 0))) return null;
+    this.#scan = new SegmentScan(index, log.number, next);
     return this.#scan;
   }
 
-  #delete(segment: number): boolean {
+  /** Returns false if the deletion has failed at once. */
+  #delete(): boolean {
     const { log, writer, whenDurable, freed, hasFreshNotes } = this.#parts;
-    this.#isDeleting = true;
+    const last = this.#rewritten;
+    this.#waiting += 1;
     whenDurable((isDurable) => {
-      this.#isDeleting = false;
-      // Publish first: a reader that missed this segment must drop its index entries from older ones.
-      if (
-        !isDurable ||
-        !writer.publish({ firstSegment: segment + 1 }) ||
-        !writer.delete(segment, !hasFreshNotes(segment))
-      )
-        return;
-      log.firstSegment = segment + 1;
-      this.#scan = null;
-      freed();
+      this.#waiting -= 1;
+      if (!isDurable) return;
+      for (let segment = writer.oldest; segment !== null && segment <= last; segment = writer.oldest) {
+        // Publish first: a reader that missed this segment must drop its index entries from older ones.
+        if (!writer.publish({ firstSegment: segment + 1 }) || !writer.delete(segment, !hasFreshNotes(segment))) return;
+        log.firstSegment = segment + 1;
+        freed();
+      }
     });
-    return this.#scan === null;
+    return this.#waiting > 0 || this.rewrittenBytes === 0;
   }
 }
 

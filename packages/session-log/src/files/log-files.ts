@@ -47,6 +47,17 @@ export async function syncPath(path: string): Promise<void> {
   }
 }
 
+/** Like `syncPath`, but blocks the event loop. */
+export function syncPathNow(path: string): void {
+  const fd = unlessMissing(() => fs.openSync(path, 'r'));
+  if (fd === null) return;
+  try {
+    fs.fsyncSync(fd);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
 export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 const isMissing = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(Object(error).code);

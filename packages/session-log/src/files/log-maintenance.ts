@@ -65,7 +65,8 @@ export class LogMaintenance {
     const shared = { index, whenDurable, freed: () => room.measure() };
     const hasFreshNotes = (segment: number) => this.#notesIn.some((notes) => notes.has(segment));
     this.#parts = parts;
-    this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes });
+    const hasRoomFor = (bytes: number) => room.has('change', bytes + parts.segmentBytes(room.usage));
+    this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes }, hasRoomFor);
     this.#reclamation = new Reclamation(shared);
   }
 
@@ -160,7 +161,8 @@ export class LogMaintenance {
    */
   compact(bytesMax: number, source: RewriteSource = keepAll, isIdle = false): boolean {
     const isDue = (): boolean => {
-      const [{ own }, { usage }] = [this.#parts.logs, this.#parts.room];
+      const [{ own }, { usage: measured }, { rewrittenBytes }] = [this.#parts.logs, this.#parts.room, this.#compaction];
+      const usage = { ...measured, bytes: measured.bytes - rewrittenBytes };
       const segmentBytes = this.#parts.segmentBytes(usage);
       const slackBytes = Math.min(segmentBytes, this.#parts.segmentBytesMin);
       // The tombstones in other logs are kept for as long as this one has older records of their sessions.
@@ -171,7 +173,7 @@ export class LogMaintenance {
         return true;
       return isCompactionDue(
         {
-          bytes: this.#parts.writer.recordBytes - this.#keptResponseBytes,
+          bytes: this.#parts.writer.recordBytes - rewrittenBytes - this.#keptResponseBytes,
           liveBytes: own.live,
           segmentBytes,
           slackBytes,

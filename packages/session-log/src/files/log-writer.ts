@@ -60,7 +60,23 @@ export class LogWriter {
 
   /** The oldest segment that is no longer written to. */
   get oldest(): number | null {
-    return this.#sealed.keys().next().value ?? null;
+    return this.sealedAfter(0);
+  }
+
+  /** The oldest such segment above this number. */
+  sealedAfter(number: number): number | null {
+    for (const sealed of this.#sealed.keys()) if (sealed > number) return sealed;
+    return null;
+  }
+
+  /** The size of the segments up to this number. */
+  bytesThrough(number: number): number {
+    let sum = 0;
+    for (const [sealed, bytes] of this.#sealed) {
+      if (sealed > number) break;
+      sum += bytes;
+    }
+    return sum;
   }
 
   /** Whether another program has deleted the state file, as it does with the whole folder. One system call. */

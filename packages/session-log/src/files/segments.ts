@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type LogFiles, nodeFiles, readState, syncPath, unlessMissing } from './log-files.ts';
+import { type LogFiles, nodeFiles, readState, syncPath, syncPathNow, unlessMissing } from './log-files.ts';
 import { isIntact, lengthOfRecord, type RecordPosition, recordHeadBytes } from './record-head.ts';
 
 /**
@@ -86,6 +86,8 @@ export interface Segment {
 }
 
 const head = Buffer.allocUnsafeSlow(segmentHeadBytes);
+/** Files that are synced together can share a commit of the file system's journal. Each takes a file descriptor meanwhile. */
+const syncsAtOnce = 16;
 const copyBytes = 1024 * 1024;
 let record = Buffer.allocUnsafeSlow(64 * 1024);
 
@@ -95,6 +97,8 @@ export class Segments {
   readonly folder: string;
   readonly #open = new Map<number, Segment>();
   #isFolderDirty = false;
+  /** The paths that `sync` is working on. */
+  #syncing: readonly string[] = [];
   /** Segments whose head is damaged. Their records are read all the same. */
   damaged = 0;
   /** Names a segment in the format of a later version; null when there is none. */
@@ -276,19 +280,42 @@ export class Segments {
     this.files.rm(this.folder, { recursive: true, force: true }, () => {});
   }
 
-  /** Syncs the dirty segments, and the folders if segments were added. */
+  /** Syncs the dirty segments, and the folders if segments were added. Call it only when the last call has ended. */
   async sync(): Promise<void> {
-    const dirty = [...this.#open.values()].filter(({ isDirty }) => isDirty);
-    const folders = this.#isFolderDirty ? [this.folder, dirname(this.folder)] : [];
-    for (const segment of dirty) segment.isDirty = false;
-    this.#isFolderDirty = false;
+    const { paths, undo } = this.#takeDirty();
+    this.#syncing = paths;
     try {
-      for (const path of [...dirty.map(({ number }) => this.pathOf(number)), ...folders]) await syncPath(path);
+      for (let at = 0; at < paths.length; at += syncsAtOnce)
+        await Promise.all(paths.slice(at, at + syncsAtOnce).map(syncPath));
     } catch (error) {
-      for (const segment of dirty) segment.isDirty = true;
-      this.#isFolderDirty = true;
+      undo();
+      throw error;
+    } finally {
+      this.#syncing = [];
+    }
+  }
+
+  /** Like `sync`, but blocks the event loop. It includes what a `sync` has begun. */
+  syncNow(): void {
+    const { paths, undo } = this.#takeDirty();
+    try {
+      for (const path of new Set([...this.#syncing, ...paths])) syncPathNow(path);
+      this.#syncing = [];
+    } catch (error) {
+      undo();
       throw error;
     }
+  }
+
+  #takeDirty(): { readonly paths: readonly string[]; readonly undo: () => void } {
+    const dirty = [...this.#open.values()].filter(({ isDirty }) => isDirty);
+    const folders = this.#isFolderDirty ? [this.folder, dirname(this.folder)] : [];
+    const mark = (isDirty: boolean): void => {
+      for (const segment of dirty) segment.isDirty = isDirty;
+      this.#isFolderDirty = isDirty;
+    };
+    mark(false);
+    return { paths: [...dirty.map(({ number }) => this.pathOf(number)), ...folders], undo: () => mark(true) };
   }
 
   #openFile(number: number): Segment | null {

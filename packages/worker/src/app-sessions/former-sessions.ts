@@ -270,11 +270,12 @@ export class FormerSessions implements SessionCalls {
   }
 
   /** The store's sessions in connect-redis' keys, by the app's ids. */
-  async list(): Promise<ReadonlyMap<string, StoredSession>> {
+  async list<Item>(pick: (session: StoredSession) => Item): Promise<ReadonlyMap<string, Item>> {
     const { isExclusive, names } = this.#options.identity;
-    const found = new Map<string, StoredSession>();
+    const found = new Map<string, Item>();
     if (!isExclusive) return found;
-    for await (const { sid, session } of this.#former.list(names)) if (this.#mayHave(sid)) found.set(sid, session);
+    for await (const { sid, session } of this.#former.list(names))
+      if (this.#mayHave(sid)) found.set(sid, pick(session));
     return found;
   }
 
