@@ -8,6 +8,7 @@ import { benchCrowd } from './crowds/crowd.mjs';
 import { benchExpress } from './express.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
+import { benchAsIs } from './stacks/as-is.mjs';
 import { benchCarts } from './stacks/carts.mjs';
 import { benchQuiet } from './stacks/quiet.mjs';
 import { benchWrite } from './stacks/write.mjs';
@@ -18,6 +19,7 @@ const parts = {
   'first-visit': benchFirstVisit,
   carts: benchCarts,
   write: benchWrite,
+  'as-is': benchAsIs,
   express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.
   upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),

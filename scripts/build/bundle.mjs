@@ -18,6 +18,7 @@ const bundle = join(face, 'bundle');
 const started = {
   cli: 'limpet/dist/cli/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
+  relay: 'limpet/dist/relay/main.js',
   'trial-compile': 'worker/dist/trial/compile-main.js',
   'drill-app': 'limpet/dist/drill/app.js',
   'baseline-node': 'limpet/dist/drill/compare/baseline-node.js',

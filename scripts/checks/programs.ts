@@ -8,6 +8,7 @@ const programs = {
   curl: ['curl'],
   debootstrap: ['debootstrap'],
   'django-admin': ['python3-django'],
+  gunicorn: ['gunicorn'],
   haproxy: ['haproxy'],
   ip: ['iproute2'],
   jetty: ['jetty9', '/usr/share/jetty9/start.jar'],

@@ -27,7 +27,7 @@ const restOf = (part) => Object.keys(part).filter((name) => !commonOptions.inclu
 /** The options under each heading of the page. */
 const groups = {
   first: commonOptions,
-  app: ['job', 'nodeArgs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
+  app: ['job', 'nodeArgs', 'asIs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
   develop: ['watchIgnore', 'inspect', 'inspectPort'],
   deploy: [
     'drainTime',
@@ -68,6 +68,7 @@ const guides = {
   appPort: '[Which server is the site](compatibility.md#which-server-is-the-site)',
   readyPath: '[When a worker is ready](compatibility.md#when-a-worker-is-ready)',
   startTogether: '[Database migrations](compatibility.md#database-migrations)',
+  asIs: '[Other servers](backends.md)',
   killTimeout: '[How the app ends](running.md#how-the-app-ends)',
   keepOld: '[Keep open tabs working](deploys.md#keep-open-tabs-working)',
   keepDeploy: '[After a stop or a reboot](deploys.md#after-a-stop-or-a-reboot)',

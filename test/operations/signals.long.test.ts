@@ -97,6 +97,6 @@ test.each([
   const cluster = await start({ waitReady: false }, script);
   expect(await cluster.ended()).toBe(1);
   expect(cluster.output()).toContain(reason);
-  expect(cluster.output()).toContain('limpet start server.cjs');
+  expect(cluster.output()).toContain("limpet start --as-is 'node ");
   await waitUntil(() => cluster.pids().length === 0);
 });

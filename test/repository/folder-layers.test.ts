@@ -9,7 +9,7 @@ const foldersByPackage = {
     ...['rules', 'limits', 'log', 'connection', 'http', 'affinity', 'state', 'telemetry', 'upstream', 'pools'],
     ...['compression', 'proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
   ],
-  limpet: ['package-files.ts', 'base', 'drill', 'service', 'cli', 'library'],
+  limpet: ['package-files.ts', 'base', 'relay', 'drill', 'service', 'cli', 'library'],
 };
 
 test.each(Object.entries(foldersByPackage))('the folders of %s import downwards only', (name, folders) => {

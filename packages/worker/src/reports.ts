@@ -1,7 +1,7 @@
 import { url as inspectorUrl } from 'node:inspector';
 import { performance } from 'node:perf_hooks';
-import { beatMs, numberOf, type View } from '@limpet/core';
-import { every, processPace, watchUsage } from '@limpet/transport';
+import { beatMs, numberOf, type ProcessUsage, type View } from '@limpet/core';
+import { every, type ProcessGroup, processPace, watchUsage } from '@limpet/transport';
 import type { RunningRequests } from './admission/admission.ts';
 import type { MemoryFindings } from './app-memory/memory-findings.ts';
 import type { SessionFindings } from './app-sessions/session-findings.ts';
@@ -11,7 +11,7 @@ import type { StoreOptions, WorkerStore } from './store/store.ts';
 /** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
 const statsEveryMs = 500;
 
-/** Sends the supervisor heartbeats and statistics. Returns a function that reports that the worker is done with a view. */
+/** Sends the supervisor heartbeats and statistics. Returns a function that reports that the worker is done with a view. `group`: the command of `--as-is`. */
 export function startReports(
   control: ControlClient,
   views: ViewFeed,
@@ -20,8 +20,15 @@ export function startReports(
   webSockets: { readonly size: number },
   findings: SessionFindings,
   memory: MemoryFindings,
+  group: ProcessGroup | null,
 ): StoreOptions['done'] {
-  const use = watchUsage();
+  const ownUse = watchUsage();
+  const use = (): ProcessUsage => {
+    const own = ownUse();
+    if (group === null) return own;
+    const { cpuMs, memoryBytes } = group.measure();
+    return { ...own, cpuMs: own.cpuMs + cpuMs, memoryBytes: own.memoryBytes + memoryBytes };
+  };
   let done: View | null = null;
   const sendStats = (): void => {
     const { current } = views;

@@ -81,7 +81,9 @@ test('ends the start at once if a child of the app serves on the port, and names
     waitReady: false,
   });
   expect(await cluster.ended()).toBe(1);
-  expect(messagesOf(cluster, 'warning')).toEqual([expect.stringMatching(/is a launcher.*: limpet start server\.mjs$/)]);
+  expect(messagesOf(cluster, 'warning')).toEqual([
+    expect.stringMatching(/is a launcher.*: limpet start --as-is 'node launch\.cjs'$/),
+  ]);
   expect(messagesOf(cluster, 'start-failed')).toEqual([]);
   await waitUntil(() => cluster.pids().length === 0, { what: 'the end of the child' });
 });
@@ -94,7 +96,9 @@ test('names a child that listens on another port, and lets the app go on', async
   const folder = project({ 'app.mjs': app, 'server.mjs': serving("'helper'", "0, '127.0.0.1'") });
   const cluster = await startCluster({ app: 'app.mjs', folder, nodes: 1, waitReady: false });
   await waitUntil(() => messagesOf(cluster, 'warning').length > 0, { what: 'the hint' });
-  expect(messagesOf(cluster, 'warning')).toEqual([expect.stringMatching(/on port \d+\..*limpet start server\.mjs$/)]);
+  expect(messagesOf(cluster, 'warning')).toEqual([
+    expect.stringMatching(/on port (\d+)\..*limpet start --as-is 'node app\.mjs' --app-port \1$/),
+  ]);
   await cluster.kill('n1', 'SIGUSR2');
   await cluster.settled();
 });

@@ -167,6 +167,45 @@ process.on('SIGTERM', () => {
   });
 });
 
+describe('Django with --as-is', () => {
+  const app = appAt(host, '/srv/polls', 8190);
+  const site = (version: string): string => `from django.core.wsgi import get_wsgi_application
+from django.conf import settings
+from django.http import HttpResponse
+from django.urls import path
+settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=['*'], SECRET_KEY='for tests only')
+urlpatterns = [path('', lambda request: HttpResponse('${version}'))]
+application = get_wsgi_application()
+`;
+  const pushSite = (version: string): Promise<string> => {
+    host.write('/srv/polls.py', site(version));
+    return app.push('cp /srv/polls.py .\ngit rm -qf --ignore-unmatch app.mjs || rm app.mjs', 'main', '', '1s');
+  };
+  const gunicorns = (): Promise<string> => host.run("grep -lsa 'polls:applicatio[n]' /proc/[0-9]*/cmdline || true");
+
+  test('runs as a service, takes a tested push and a rollback without a failed request, and leaves no process', async () => {
+    await host.run('apt-get install -y gunicorn python3-django');
+    await app.create();
+    host.write('/srv/polls/polls.py', site('one'));
+    const start = "--as-is 'gunicorn -b 127.0.0.1:$PORT polls:application' --preset django --nodes 2";
+    const test = "--test 'curl -fsS $BASE_URL/ | grep -v broken'";
+    await app.run(`npx limpet service install ${start} --port 8190 --admin-port 8191 --git ${test}`);
+    expect(await app.get('/')).toBe('one');
+    await host.underLoad('http://127.0.0.1:8190/', async () => {
+      expect(await pushSite('two')).toContain('serves all users');
+      expect(await pushSite('broken')).toContain('the test has failed');
+      expect(await pushSite('three')).toContain('serves all users');
+      expect(await app.get('/')).toBe('three');
+      await app.run('limpet rollback --previous');
+      await host.run('systemctl restart polls');
+    });
+    expect(await app.get('/')).toBe('two');
+    expect(await gunicorns()).not.toBe('');
+    await host.run('systemctl stop polls');
+    expect(await gunicorns()).toBe('');
+  });
+});
+
 describe('a folder of migrations that 0.3.0 has taken for data', () => {
   const app = appAt(host, '/srv/ledger', 8110);
   const read = (path: string): Promise<string> => host.run(`cd /var/lib/ledger/current\ncat ${path}`);

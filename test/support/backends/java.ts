@@ -10,7 +10,7 @@ export const hasTomcat = isInstalled(`${tomcat}/bin/bootstrap.jar`, 'tomcat10-co
 export const hasJetty = isInstalled(`${jetty}/start.jar`, 'jetty9');
 
 /** Tuned for low memory and a fast start, because these processes live for seconds. */
-const smallJvm = ['-Xmx64m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+export const smallJvm = ['-Xmx64m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
 /** Tomcat needs this file to serve pages; Debian has it in the package that starts a service. */
 const jspOnly = `<web-app>
@@ -61,7 +61,7 @@ const memberId = (port: number): string => {
   return `{${new Int8Array(bytes).join()}}`;
 };
 
-const serverXml = (name: string, port: number, cluster: string): string => `<Server port="-1">
+const serverXml = (name: string, port: number | string, cluster: string): string => `<Server port="-1">
   <Service name="Catalina">
     <Connector address="127.0.0.1" port="${port}" bindOnInit="false" />
     <Engine name="Catalina" defaultHost="localhost" jvmRoute="${name}">
@@ -70,6 +70,14 @@ const serverXml = (name: string, port: number, cluster: string): string => `<Ser
   </Service>
 </Server>
 `;
+
+/** Makes `folder` the CATALINA_BASE of a Tomcat with the test's pages. `name` and `port` may be properties, such as `${port}`. */
+export function writeTomcatBase(folder: string, name: string, port: number | string, cluster = ''): void {
+  for (const part of ['conf', 'temp']) mkdirSync(join(folder, part), { recursive: true });
+  cpSync(fixture('jsp'), join(folder, 'webapps', 'ROOT'), { recursive: true });
+  writeFileSync(join(folder, 'conf', 'server.xml'), serverXml(name, port, cluster));
+  writeFileSync(join(folder, 'conf', 'web.xml'), jspOnly);
+}
 
 /** Tomcats with the name of each as its jvmRoute. */
 export async function startTomcats(
@@ -84,8 +92,6 @@ export async function startTomcats(
   const links = isReplicated ? await Promise.all(names.map(() => reservePort())) : [];
   return startEach(names, (name, at) =>
     startServer('java', (port, folder) => {
-      for (const part of ['conf', 'temp']) mkdirSync(join(folder, part), { recursive: true });
-      cpSync(fixture('jsp'), join(folder, 'webapps', 'ROOT'), { recursive: true });
       const own = links[at];
       const cluster =
         own === undefined
@@ -95,8 +101,7 @@ export async function startTomcats(
               links.filter((link) => link !== own),
               { manager, transferSeconds },
             );
-      writeFileSync(join(folder, 'conf', 'server.xml'), serverXml(name, port, cluster));
-      writeFileSync(join(folder, 'conf', 'web.xml'), jspOnly);
+      writeTomcatBase(folder, name, port, cluster);
       const places = [`-Dcatalina.home=${tomcat}`, `-Dcatalina.base=${folder}`, `-Djava.io.tmpdir=${folder}/temp`];
       const jars = `${tomcat}/bin/bootstrap.jar:${tomcat}/bin/tomcat-juli.jar`;
       return [...jvm, `-Dnode=${name}`, ...places, '-cp', jars, 'org.apache.catalina.startup.Bootstrap', 'start'];

@@ -77,6 +77,8 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   ...Object.fromEntries(firstSteps.map((command) => [command, 'test/demo/quick-start.more.test.ts'])),
   'npm install ./limpet-2.0.0.tgz express express-session': 'test/external/package/package.long.test.ts',
   'npx limpet start app.mjs --nodes 4': 'test/external/package/package.long.test.ts',
+  "npx limpet start --as-is 'gunicorn -b 127.0.0.1:$PORT shop.wsgi' --preset django --nodes 4":
+    'test/external/backends/as-is.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': 'test/demo/drill.long.test.ts',
   'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.long.test.ts':
     'test/http/parsing/fuzz.long.test.ts',

@@ -5,6 +5,7 @@ import { openOf } from '../affinity/choose-upstream.ts';
 import { openingBytes } from '../affinity/connection-ids.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { bufferOf } from '../connection/bytes.ts';
+import { warnOfUntrustedLines } from '../http/command-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { isLocalExhaustion } from '../limits/concurrency.ts';
 import { brokenPauseMs, unsentPauseMs } from '../limits/limits.ts';
@@ -72,11 +73,7 @@ export class PoolRouter implements Router {
   }
 
   admit(): ForwardStep {
-    if (this.#request.head.hasUntrustedLines) {
-      const text =
-        'removed a header that servers take from a proxy on trust, such as SCRIPT_NAME or X-Original-URL. If your own proxy sends it, add --trust-proxy';
-      warnRateLimited(this.#context.log, 'untrusted lines', {}, text, hourly);
-    }
+    if (this.#request.head.hasUntrustedLines) warnOfUntrustedLines(this.#context.log);
     return this.#pool.rewrites.escapes(this.#request.head) ? outsideMapping : null;
   }
 

@@ -18,6 +18,9 @@ export const printable = (text: string): string =>
 export const shellWord = (word: string): string =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 
+/** The command that starts `line` through the shell, with nothing loaded into it. */
+export const formatAsIsStart = (line: string): string => `limpet start --as-is ${shellWord(line)}`;
+
 /** Longer words than this are not compared: the table of distances grows with the product of both lengths. */
 const comparedLengthMax = 64;
 

@@ -456,7 +456,19 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: null,
-    text: 'the app calls fork() of node:cluster, but limpet already runs it in several processes: call listen() directly when process.env.LIMPET_NODE is set',
+    text: 'the app calls fork() of node:cluster, which an app that Limpet loads cannot do: start it with --as-is',
+  },
+  LIMPET_COMMAND_PORT: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'another program listens on port {port}, which is meant for the command: end that program, or give the command another port. For a server that the command does not run itself, such as a container, use --upstream',
+  },
+  LIMPET_COMMAND_DAEMON: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'the command has put a process into the background and exited, but its server has to stay in the foreground: turn its daemon mode off',
   },
 } as const satisfies Record<string, ErrorEntry>;
 

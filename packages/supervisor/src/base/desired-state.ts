@@ -31,8 +31,10 @@ export interface KeptState {
 }
 
 export interface AppProgram {
-  /** Absolute. */
+  /** Absolute. With a `command`, the folder in which that runs. */
   readonly file: string;
+  /** With `--as-is`: the line for the shell. */
+  readonly command?: string;
   /** Added to the Node arguments from the configuration. */
   readonly nodeArgs: readonly string[];
   /** Replace the app's arguments from the configuration. */

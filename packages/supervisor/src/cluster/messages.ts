@@ -100,6 +100,9 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     case 'refusing':
       cluster.operations.step({ kind: 'refusing', worker: worker.state, heldMs: message.heldMs ?? 0 });
       return;
+    case 'warning':
+      cluster.workers.warnOnce(message.text);
+      return;
     case 'signalled':
       worker.running.markSignalled();
       return;

@@ -3,13 +3,7 @@ import { formatDuration } from '@limpet/config';
 import type { Death } from '@limpet/core';
 import { appReason, ownReason, type Reason } from '../base/events.ts';
 import type { ExitStatus } from '../processes/death-watch.ts';
-import {
-  findDaemons,
-  findRemedy,
-  formatDirectStart,
-  killDaemons,
-  type WorkerChild,
-} from '../processes/start-diagnosis.ts';
+import { findDaemons, findRemedy, killDaemons, type WorkerChild } from '../processes/start-diagnosis.ts';
 import type { WorkerProcess } from '../processes/worker-process.ts';
 import { describeOverdueEnd } from '../rules/operations/failed-starts.ts';
 import type { WorkerState } from '../rules/operations/nodes.ts';
@@ -42,7 +36,7 @@ export function afterDaemons(
   goOn: () => void,
 ): void {
   const hasFinished = status.kind === 'exit' && status.code === 0 && !worker.state.leaving;
-  const mayHaveDaemon = worker.readyAt === null && (hasFinished || worker.state.isHopeless);
+  const mayHaveDaemon = worker.readyAt === null && !worker.running.isRelay && (hasFinished || worker.state.isHopeless);
   const daemons = mayHaveDaemon ? findDaemons(worker.running.entry, cluster.port.number) : [];
   if (hasFinished && daemons.length > 0) {
     void refuseDaemon(cluster, worker, daemons).then(() => isEnding(cluster) || goOn());
@@ -68,28 +62,31 @@ async function refuseDaemon(
   }
   killDaemons(daemons);
   worker.failure ??= 'it has started a daemon and exited, but the server has to stay in the foreground';
-  const server = serverOf(daemons) ?? first.at(-1);
-  // The command line may contain secrets, so it goes to the log and not into the status.
-  if (server !== undefined)
-    cluster.workers.warnOnce(
-      `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off, or start its server directly: ${formatDirectStart(server)}`,
-    );
+  cluster.workers.warnOnce(
+    `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off. If its server is then still a child process, run it as it is: ${cluster.workers.formatAsIsStart(worker)}`,
+  );
 }
 
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 export function explainFailure(
   { workers, options }: ClusterContext,
-  { slot, readyAt, hung, failure, startOutput, failureCode, downMs, state: { overdue, leaving } }: WorkerProcess,
+  worker: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {
+  const { slot, readyAt, hung, failure, startOutput, failureCode, downMs, running, state } = worker;
+  const { overdue, leaving } = state;
   if (downMs > 0) return ownReason(`limpet kill keeps it down for ${formatDuration(downMs)}`);
   const own =
     hung?.why ?? failure ?? (overdue && describeOverdueEnd(overdue)) ?? (thrown === null ? outOfMemory : null);
   const ofApp = thrown ?? startOutput.reason();
   // The output may have the error of a child process, of which the app's own only says that it has failed.
-  const remedyOf = (error: string | null): string | null => findRemedy(error ?? '', startOutput.lastLines);
-  const remedy = readyAt === null && !leaving ? (remedyOf(thrown) ?? remedyOf(startOutput.reason())) : null;
+  const remedyOf = (error: string | null): string | null =>
+    findRemedy(error ?? '', workers.formatAsIsStart(worker), startOutput.lastLines);
+  const remedy =
+    readyAt === null && !leaving && !running.isRelay ? (remedyOf(thrown) ?? remedyOf(startOutput.reason())) : null;
   if (remedy !== null) workers.warnOnce(remedy);
+  if (`${failureCode} ${ofApp}`.includes('LIMPET_APP_CLUSTER'))
+    workers.warnOnce(`the app forks, so Limpet cannot load it. Run it as it is: ${workers.formatAsIsStart(worker)}`);
   if (own === null && ofApp !== null) return appReason(slot.id, ofApp);
   const when = readyAt === null ? ' before it listened on a port' : '';
   const reason = ownReason(own ?? `it ended (${death.how})${when}`);

@@ -193,6 +193,8 @@ export interface CrashReport {
   /** The one of them whose code ended the worker. */
   readonly thrower?: RequestId;
   readonly error: string | null;
+  /** With `--as-is`: the signal that has ended the command. */
+  readonly signal?: string;
 }
 
 const runningMax = 10_000;
@@ -212,7 +214,7 @@ export function consumeCrashReport(sockets: string, address: string): CrashRepor
 
 function parseCrashReport(content: unknown): CrashReport | null {
   if (typeof content !== 'object' || content === null) return null;
-  const { running, thrower, error } = content as { readonly [field: string]: unknown };
+  const { running, thrower, error, signal } = content as { readonly [field: string]: unknown };
   if (!Array.isArray(running)) return null;
   const ids = running.slice(0, runningMax).map((id) => (typeof id === 'string' ? parseRequestId(id) : null));
   const named = ids.find((id) => id === thrower);
@@ -220,5 +222,6 @@ function parseCrashReport(content: unknown): CrashReport | null {
     running: ids.filter((id) => id !== null),
     ...(named && { thrower: named }),
     error: typeof error === 'string' ? error.slice(0, errorCharactersMax) : null,
+    ...(typeof signal === 'string' && signal in constants.signals && { signal }),
   };
 }

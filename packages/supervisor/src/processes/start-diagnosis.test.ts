@@ -1,23 +1,12 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { findRemedy, formatDirectStart } from './start-diagnosis.ts';
+import { findRemedy as findRemedyWith } from './start-diagnosis.ts';
+
+const asIsStart = "limpet start --as-is 'npm start'";
+const findRemedy = (error: string, output?: readonly string[]) => findRemedyWith(error, asIsStart, output);
 
 test.each([
-  [['/usr/bin/node', '/app/dist/main.js'], 'limpet start /app/dist/main.js'],
-  [['node', '-r', 'dotenv/config', 'my app.js'], `limpet start "node -r dotenv/config 'my app.js'"`],
-  [['node', "it's.js"], String.raw`limpet start 'it'\''s.js'`],
-  [['node', 'a.js', '$HOME'], String.raw`limpet start 'node a.js '\''$HOME'\'''`],
-  [
-    ['next-server (v16)\x1b[2J'],
-    `limpet start with the server's own file, which "next-server (v16)\\u001b[2J" does not show. If it is a development server, run it without Limpet, and give Limpet the built app`,
-  ],
-])('names the direct start of the child %j', (argv, command) => {
-  expect(formatDirectStart({ argv, cwd: '/app' }, '/app')).toBe(command);
-  expect(formatDirectStart({ argv, cwd: '/app/my build' }, '/app')).toBe(`cd 'my build' && ${command}`);
-});
-
-test.each([
-  ['Error: listen EADDRINUSE: address already in use :::9464', 'a child process or a preload'],
+  ['Error: listen EADDRINUSE: address already in use :::9464', asIsStart],
   ['SyntaxError: TypeScript enum is not supported in strip-only mode', '--import tsx'],
   [`Error: Cannot find module '${join(import.meta.dirname, 'workers')}' imported from /app/app.ts`, '--import tsx'],
   [`Error: Cannot find module '${join(import.meta.dirname, 'workers.js')}' imported from /app/app.ts`, '--import tsx'],

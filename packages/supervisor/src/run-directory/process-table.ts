@@ -1,4 +1,5 @@
 import { release } from '@limpet/core';
+import { ProcessGroup } from '@limpet/transport';
 import { readJson, saveJson } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 
@@ -23,6 +24,8 @@ export interface ProcessEntry {
   readonly incarnation: number;
   readonly pid: number;
   readonly startTime: string | null;
+  /** The relay of `--as-is` has one: the value by which its `ProcessGroup` knows the command's processes. */
+  readonly mark?: string;
   /** Milliseconds since the epoch; absent for a process that was found without its entry. */
   readonly startedAt?: number;
   /** Those of the supervisor that has started it. Only a supervisor that inherits the process writes them down. */
@@ -121,6 +124,15 @@ export function readTable(path: string): PreviousProcessTable {
     starts: readCounts(starts),
     retired: readCounts(retired),
   };
+}
+
+/** What is left of the commands whose relay was killed while there was no supervisor. */
+export function findAbandonedCommands(path: string): readonly ProcessGroup[] {
+  const { processes } = Object(readJson(path)) as { readonly processes?: unknown };
+  return (Array.isArray(processes) ? processes.filter(isEntry) : [])
+    .filter(({ pid, mark }) => typeof mark === 'string' && startTimeOf(pid) === null)
+    .map(({ pid, mark }) => new ProcessGroup(pid, mark))
+    .filter(({ isMarked }) => isMarked);
 }
 
 /** Whether that very process lives, and not another with its pid. */

@@ -162,6 +162,7 @@ function readKept(value: unknown): Pick<AppVersion, 'kept'> {
 export function readProgram(value: unknown): AppProgram | null {
   const {
     file,
+    command,
     nodeArgs = [],
     args,
     env,
@@ -174,6 +175,7 @@ export function readProgram(value: unknown): AppProgram | null {
   const variables = Object.entries(Object(env)).map(([name, text]) => [name, String(text)]);
   return {
     file,
+    ...(typeof command === 'string' && { command }),
     nodeArgs: nodeArgs.map(String),
     ...(Array.isArray(args) && args.length > 0 && { args: args.map(String) }),
     ...(variables.length > 0 && { env: Object.fromEntries(variables) }),

@@ -41,6 +41,10 @@ export const ownFile = (url: URL, app: AppOptions | null): URL =>
 const releaseOf = (app: AppOptions, { program }: Pick<AppVersion, 'program'>): ReleaseLink | undefined =>
   (program ?? app).release;
 
+/** The line that the version's workers give to the shell; undefined if they load the app. */
+export const commandOf = (app: AppOptions, { program }: Pick<AppVersion, 'program'>): string | undefined =>
+  (program ?? app).command;
+
 /** Throws if the version's file or folder is missing; the message names it. */
 export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' | 'folder'>): WorkerProgram {
   const { program, folder = null } = version;
@@ -54,9 +58,11 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
   const missing = [folder, cwd, dirname(file)].find((path) => path !== null && !existsSync(path));
   if (missing !== undefined) throw new Error(`its folder ${missing} is missing: restore it, or deploy again`);
   const preload = new URL(inFolder(app.preload.href, app.firstRelease ?? app.release, startFolder));
+  const command = commandOf(app, version);
   return {
     file,
     cwd,
+    ...(command !== undefined && { command }),
     args: program?.args?.map(own) ?? app.args.map(shared),
     nodeArgs: [...app.nodeArgs.map(shared), ...(program?.nodeArgs ?? []).map(own)],
     preload: existsSync(preload) ? preload : ownFile(app.preload, app),
@@ -115,9 +121,11 @@ export function repeatProgram(
   const file = own(program?.file ?? app.file);
   if (!existsSync(file)) throw badCommand(`the running app's file ${file} is missing: name the file to deploy`);
   const ownCwd = cwd ?? (program?.cwd && own(program.cwd));
+  const command = commandOf(app, version);
   return {
     ...program,
     file,
+    ...(command !== undefined && { command, file: ownCwd ?? file }),
     nodeArgs: program?.nodeArgs.map(own) ?? [],
     envFiles: [...new Set([...(program?.envFiles?.map(own) ?? []), ...envFiles])],
     ...(program?.args && { args: program.args.map(own) }),
@@ -165,17 +173,21 @@ export function planStart(
   const { withdrawn } = before;
   const last = findLastServed(before);
   const { name, program } = last;
+  // The options of this start are made for the one kind of app or for the other.
+  if ((commandOf(app, last) === undefined) !== (app.command === undefined)) return { desired: fresh, warnings };
   const folder = chooseFolder(app, last, withdrawn);
   const deployed: AppVersion = { ...initial.versions[0], name, program, ...(folder !== undefined && { folder }) };
   const [file, givenFile] = [fileOf(app, deployed), fileOf(app, given)];
+  const isOther = file !== givenFile || commandOf(app, deployed) !== app.command;
+  const givenName = file === givenFile ? 'the command of this start' : givenFile;
   if (keepDeploy && existsSync(file)) {
-    if (file !== givenFile)
-      warnings.push(`serving ${name} (${file}), which was deployed last, instead of ${givenFile} (--keep-deploy)`);
+    if (isOther)
+      warnings.push(`serving ${name} (${file}), which was deployed last, instead of ${givenName} (--keep-deploy)`);
     return { desired: { ...initial, versions: [deployed], isDeployed: true, withdrawn }, warnings };
   }
-  if (file !== givenFile) {
+  if (isOther) {
     const why = keepDeploy ? 'that file is missing' : 'to serve that version, start with --keep-deploy';
-    warnings.push(`serving ${givenFile}, not ${name} (${file}), which was deployed last: ${why}`);
+    warnings.push(`serving ${givenName}, not ${name} (${file}), which was deployed last: ${why}`);
   }
   return { desired: fresh, warnings };
 }

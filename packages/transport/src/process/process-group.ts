@@ -14,7 +14,12 @@ interface GroupMember {
   readonly cpuMs: number;
   readonly memoryBytes: number;
   readonly commandLine: string;
+  /** It has left the group, and is known by its mark. */
+  readonly hasLeft?: boolean;
 }
+
+/** The variable by which the descendants of a command are known after they have left its group, as daemons do. */
+export const groupMarkName = 'LIMPET_PROCESS_GROUP';
 
 const pollMs = 10;
 /** The kernel may take a moment to free a large heap. A process that is stuck in it for longer is not waited for. */
@@ -28,25 +33,35 @@ const runnerPattern = /^(?:\S*node )?(?:\S*\/)?(?:npm|pnpm|yarn)(?:-cli|-[\d.]+)
 /** The living processes of a process group, without the process that asks. Its leader may have ended. */
 export class ProcessGroup {
   readonly #id: number;
+  readonly #mark: string | undefined;
   /** Processes that were in other groups at the last measurement, and need not be read again. */
   #outsiders: ReadonlySet<number> = new Set();
   #lastCpuMs = 0;
   #cpuMs = 0;
 
-  /** `id`: the pid of its leader. */
-  constructor(id: number) {
+  /** `id`: the pid of its leader. `mark`: processes with this value of `groupMarkName` belong to it too, where there is /proc. */
+  constructor(id: number, mark?: string) {
     // To `kill`, the groups 0 and 1 mean this process's group and all processes.
     if (!Number.isInteger(id) || id <= 1) throw new Error(`broken invariant: ${id} is no process group`);
     this.#id = id;
+    this.#mark = mark;
   }
 
   get pids(): readonly number[] {
     return this.#read().members.map(({ pid }) => pid);
   }
 
+  /** Whether a process has its mark. Without a leader, only that shows that the id has not gone to another group. */
+  get isMarked(): boolean {
+    return this.pids.some((pid) => hasMark(pid, this.#mark));
+  }
+
   /** Sends the signal to every process. */
   signal(signal: NodeJS.Signals): void {
-    for (const target of this.#id === process.pid ? this.pids : [-this.#id]) send(target, signal);
+    const isOwn = this.#id === process.pid;
+    if (!isOwn) send(-this.#id, signal);
+    if (!isOwn && this.#mark === undefined) return;
+    for (const { pid, hasLeft } of this.#read().members) if (isOwn || hasLeft) send(pid, signal);
   }
 
   /** Sends the signal so that a program below `npm start` gets it once, and not from npm too. */
@@ -70,8 +85,10 @@ export class ProcessGroup {
 
   /** Sends SIGKILL at once, and resolves when all have gone. */
   async kill(): Promise<void> {
-    this.signal('SIGKILL');
-    await this.untilEmpty(killedMsMax);
+    const untilMs = performance.now() + killedMsMax;
+    // Again and again, because a process that is signalled by its pid may just have forked.
+    do this.signal('SIGKILL');
+    while (!(await this.untilEmpty(10 * pollMs)) && performance.now() < untilMs);
   }
 
   /**
@@ -99,11 +116,11 @@ export class ProcessGroup {
     const members: GroupMember[] = [];
     const outsiders = new Set<number>();
     // This test is quick, but it counts zombies, which stay for ever in a container that has no init.
-    if (!send(-this.#id, 0)) return { members, outsiders };
+    if (this.#mark === undefined && !send(-this.#id, 0)) return { members, outsiders };
     if (!platform.hasProc) return { members: askPs(this.#id), outsiders };
     for (const pid of attempt(() => readdirSync('/proc'), []).map(Number)) {
       if (!Number.isInteger(pid) || pid === process.pid) continue;
-      const member = known.has(pid) ? 'outside' : readMember(pid, this.#id);
+      const member = known.has(pid) ? 'outside' : readMember(pid, this.#id, this.#mark);
       if (member === 'outside') outsiders.add(pid);
       else if (member !== 'gone') members.push(member);
     }
@@ -114,17 +131,22 @@ export class ProcessGroup {
 const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
   attempt(() => process.kill(target, signal), false);
 
-function readMember(pid: number, group: number): GroupMember | 'outside' | 'gone' {
+const hasMark = (pid: number, mark: string | undefined): boolean =>
+  mark !== undefined && readOrNull(`/proc/${pid}/environ`)?.includes(`${groupMarkName}=${mark}\0`) === true;
+
+function readMember(pid: number, group: number, mark: string | undefined): GroupMember | 'outside' | 'gone' {
   const stat = readOrNull(`/proc/${pid}/stat`);
   if (stat === null) return 'gone';
   // The command's name, which is field 2 of proc(5), may hold blanks and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): number => Number(fields[number - 3]);
-  if (field(5) !== group) return 'outside';
+  const hasLeft = field(5) !== group;
+  if (hasLeft && !hasMark(pid, mark)) return 'outside';
   // The first thread is a zombie while the others still hold the process's files and ports.
   if (/[ZX]/i.test(fields[0] ?? '') && field(20) <= 1) return 'gone';
   return {
     pid,
+    hasLeft,
     cpuMs: (field(14) + field(15) + field(16) + field(17)) * tickMs,
     memoryBytes: Number(/^VmRSS:\s+(\d+)/m.exec(readOrNull(`/proc/${pid}/status`) ?? '')?.[1] ?? 0) * 1024,
     commandLine: (readOrNull(`/proc/${pid}/cmdline`) ?? '').replaceAll('\0', ' '),

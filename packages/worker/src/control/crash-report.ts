@@ -15,6 +15,8 @@ interface CrashReportFile {
   /** The running request whose code ended the process, if that is known. */
   readonly thrower?: RequestId;
   readonly code: number;
+  /** With `--as-is`: the signal that has ended the command. */
+  readonly signal?: string;
   /** First line of the error that ended it. */
   readonly error?: string;
 }
@@ -91,7 +93,7 @@ export function writeCrashReportOnExit(
   running: () => readonly RequestId[],
   isStopping: () => boolean,
   tracer: Pick<CrashTracer, 'current'>,
-): (code: number) => void {
+): (code: number, signal?: string | null) => void {
   // Reserves a file descriptor for the report, since the app may crash because it has none left.
   const spare = openSync(process.execPath, 'r');
   let error: string | null = null;
@@ -103,14 +105,17 @@ export function writeCrashReportOnExit(
     const text = cause instanceof Error ? `${name}: ${cause.message}` : String(cause);
     error = text.split('\n', 1)[0]?.slice(0, errorCharactersMax) ?? '';
   });
-  const write = (code: number): void => {
-    if (isStopping()) return;
+  let isFinal = false;
+  const write = (code: number, signal: string | null = null): void => {
+    if (isStopping() || isFinal) return;
+    isFinal = signal !== null;
     const ids = running();
     const thrower = [tracer.current, lastThrower].find((id) => id !== undefined && ids.includes(id));
     const note: CrashReportFile = {
       running: ids,
       ...(thrower && { thrower }),
       code,
+      ...(signal !== null && { signal }),
       ...(error === null ? {} : { error }),
     };
     try {

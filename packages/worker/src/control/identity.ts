@@ -13,6 +13,8 @@ export interface WorkerIdentity {
   readonly runDir?: string;
   /** With `--watch`: where to list the files that the app loads. */
   readonly loadedFiles?: string;
+  /** With `--as-is`: the mark of the command's processes, and the variables that the command gets and the relay does not. */
+  readonly command?: { readonly mark: string; readonly variables: Readonly<Record<string, string>> };
 }
 
 const variable = 'LIMPET_RUN';
@@ -34,7 +36,7 @@ export function consumeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
 function parseRun(text: string): WorkerIdentity | 'other' | null {
   const found: unknown = parseJson(text);
   if (typeof found !== 'object' || found === null) return null;
-  const { role, name, incarnation, sockets, flags, compileCache, runDir, loadedFiles } = found as {
+  const { role, name, incarnation, sockets, flags, compileCache, runDir, loadedFiles, command } = found as {
     readonly [key: string]: unknown;
   };
   if (role !== 'worker') return 'other';
@@ -49,6 +51,7 @@ function parseRun(text: string): WorkerIdentity | 'other' | null {
     ...(typeof compileCache === 'string' && { compileCache }),
     ...(typeof runDir === 'string' && { runDir }),
     ...(typeof loadedFiles === 'string' && { loadedFiles }),
+    ...(typeof Object(command).mark === 'string' && { command: command as NonNullable<WorkerIdentity['command']> }),
   };
 }
 

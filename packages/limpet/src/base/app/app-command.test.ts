@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -118,9 +118,14 @@ fi
   test('says that a file is a shell script or another program', () => {
     write('run', '#!/usr/bin/env bash\r\nset -e\r\n./migrate\r\nexec node app.js "$@"\r\n');
     for (const words of [['run'], ['bash', 'run']])
-      expect(() => resolve(words)).toThrow(/is a shell script, .* exec limpet start app\.js,/);
+      expect(() => resolve(words)).toThrow(/is a shell script, .*: limpet start --as-is 'bash run'$/);
+    chmodSync(at('run'), 0o755);
+    expect(() => resolve(['run'], ['a'])).toThrow(/: limpet start --as-is '\.\/run a'$/);
+    expect(() => resolve(['./run -p $PORT'])).toThrow(/: limpet start --as-is '\.\/run -p \$PORT'$/);
     write('binary', '\x7fELF\0\0');
-    expect(() => resolve(['binary'])).toThrow('is not a Node program');
+    expect(() => resolve(['binary'])).toThrow(/is not a Node program, .*: limpet start --as-is \.\/binary$/);
+    write('shop.py', 'import http');
+    expect(() => resolve(['shop.py'])).toThrow(/is not a Node program, .*: limpet start --as-is 'python3 shop\.py'$/);
     const both = write('both', '#!/bin/sh\n":" //; exec node "$0" "$@"\n');
     expect(resolve(['both']).file).toBe(both);
   });
@@ -145,38 +150,41 @@ describe('a start script', () => {
   });
 
   test.each([
-    ['next dev --turbo', 'npx next build && limpet start next start'],
-    ['nest start', 'npx nest build && limpet start dist/main.js'],
-    ['prisma migrate deploy && next start', 'npx prisma migrate deploy && limpet start next start'],
-    ['npm run build; A=1 node -r x dist/app.js', "npm run build && A=1 limpet start 'node -r x dist/app.js'"],
-    ['nodemon --watch src -e js,json app.js', 'limpet start app.js --watch'],
-    ['nodemon --exec tsx src/main.ts', 'limpet start tsx src/main.ts --watch'],
-    ['tsx watch src/main.ts', 'limpet start tsx src/main.ts --watch'],
-    ['node --watch app.js', 'limpet start app.js --watch'],
-    ['dotenv -e .env.live -- node app.js', 'npx dotenv -e .env.live -- limpet start app.js'],
-    ['dotenvx run -- next start', 'npx dotenvx run -- limpet start next start'],
-    ['node app.js 2>&1 | pino-pretty', 'limpet start app.js'],
-    ['pm2-runtime start app.js -i 4', 'limpet start app.js (docs/migration.md has the options)'],
-  ])('names the command that does what "%s" does', (script, command) => {
+    ['next dev --turbo', 'next dev serves from a child process'],
+    ['nest start', 'nest is a launcher'],
+    ['prisma migrate deploy && next start', 'it runs "prisma migrate deploy" before the app'],
+    ['nodemon --watch src -e js,json app.js', 'nodemon is a launcher'],
+    ['concurrently npm:start:*', 'only a shell can run'],
+    ['concurrently "node app.js" "node worker.js"', 'concurrently is a launcher'],
+    ['tsx watch src/main.ts', 'tsx in watch mode is a launcher'],
+    ['node --watch app.js', 'node in watch mode is a launcher'],
+    ['dotenv -e .env.live -- node app.js', 'dotenv is a launcher'],
+    ['node app.js 2>&1 | pino-pretty', 'only a shell can run'],
+    ['node worker.js & node app.js', 'only a shell can run'],
+    ['npm start --workspace=api', 'Limpet does not know "--workspace=api" of npm'],
+  ])('names the whole command with --as-is for "%s"', (script, cause) => {
     expect(() => resolveScript(script)).toThrow(expect.objectContaining({ code: 'LIMPET_APP_FILE' }));
-    expect(() => resolveScript(script)).toThrow(new RegExp(`: ${command.replace(/[.()]/g, '\\$&')}$`));
+    expect(() => resolveScript(script)).toThrow(cause);
+    expect(() => resolveScript(script)).toThrow(/: limpet start --as-is 'npm start'$/);
+  });
+
+  test('names the file for a process manager, whose place Limpet takes', () => {
+    expect(() => resolveScript('pm2-runtime start app.js -i 4')).toThrow(': limpet start app.js (docs/migration.md');
   });
 
   test('does not omit its prestart script', () => {
     expect(() => resolveScript('node app.js', { prestart: 'tsc' })).toThrow(
-      ': npm run prestart && limpet start app.js',
+      /it runs "npm run prestart" before the app, .*: limpet start --as-is 'npm start'$/,
     );
   });
 
   test.each([
     ['npm start', 'call each other without an end'],
     ['limpet start app.js', 'it starts Limpet itself'],
-    ['node worker.js & node app.js', 'only a shell can run'],
     ['node app.js || true', 'only a shell can run'],
     ['node "$(ls)"', 'only a shell can run'],
     ['node "app.js', 'only a shell can run'],
     ['npm run strat', 'has no script "strat"'],
-    ['npm start --workspace=api', 'in the folder of the app'],
     ['missing serve', 'there is no command missing'],
     ['node -e 1', 'node needs a file'],
     ['', 'it names no program'],
@@ -208,5 +216,32 @@ describe('a start script that goes through another program', () => {
   test('passes the flags of tsx to its loader', () => {
     const env = { TSX_TSCONFIG_PATH: 'other.json', TSX_DISABLE_CACHE: '1' };
     expect(resolveScript('tsx --tsconfig other.json --no-cache src/main.ts')).toMatchObject({ env });
+  });
+});
+
+describe('a command with --as-is', () => {
+  const take = (words: readonly string[], rest: readonly string[] = []) =>
+    resolveApp({ words, rest, folder, environment: {} }, { port: 8080, nodeArgs: [], asIs: true });
+
+  test.each([
+    [['gunicorn -b 127.0.0.1:$PORT shop.wsgi'], [], 'gunicorn -b 127.0.0.1:$PORT shop.wsgi'],
+    [['npm', 'start'], [], 'npm start'],
+    [['./run $PORT'], ['a b', '$HOME'], "./run $PORT 'a b' '$HOME'"],
+    [[], ['java', '-jar', 'my shop.jar'], "java -jar 'my shop.jar'"],
+  ])('is the line for the shell, for %j -- %j', (words, rest, command) => {
+    expect(take(words, rest)).toMatchObject({ command, file: folder, cwd: folder });
+  });
+
+  test('is refused if it is empty', () => {
+    expect(() => take([' '])).toThrow('--as-is needs one');
+  });
+
+  test.each([
+    [['app.js'], 'node app.js'],
+    [['next', 'start'], 'next start'],
+    [['server'], 'cd server && npm start'],
+  ])('is known for a loaded %j, in case that turns out to need it', (words, line) => {
+    write('server/package.json', '{"scripts":{"start":"node ../app.js"}}');
+    expect(resolve(words).line).toBe(line);
   });
 });

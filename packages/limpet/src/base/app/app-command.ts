@@ -1,12 +1,12 @@
 /**
- * Finds the Node program behind a command such as `npm start`. A worker must be the process that listens, so Limpet does not run a launcher:
- * it reads what the launcher would run. Where that would omit something, such as a build step, it names the command that does all of it.
+ * Finds the Node program behind a command such as `npm start`. Limpet loads itself into the process that listens, so it does not run a
+ * launcher: it reads what the launcher would run. Where that would omit something, such as a build step, it names the start with `--as-is`.
  */
 
-import { closeSync, existsSync, openSync, readFileSync, readSync, realpathSync } from 'node:fs';
-import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
+import { closeSync, existsSync, openSync, readSync, realpathSync, statSync } from 'node:fs';
+import { basename, delimiter, dirname, extname, join, resolve } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
-import { didYouMean, LimpetError } from '@limpet/core';
+import { didYouMean, formatAsIsStart, LimpetError } from '@limpet/core';
 import { scriptEndingPattern } from '../line/arguments.ts';
 import { formatCommand, parseCommand, splitCommands } from '../line/shell-line.ts';
 import {
@@ -21,6 +21,7 @@ import {
   resolveAppFile,
   shown,
 } from './app-file.ts';
+import { formatLine, takeAsIs } from './as-is.ts';
 import { explainPm2File } from './pm2-file.ts';
 import { findReleaseLink } from './release-link.ts';
 
@@ -32,6 +33,10 @@ export interface AppCommand extends AppFile {
   readonly env: Readonly<Record<string, string>>;
   /** Null if the command does not choose a working directory. */
   readonly cwd: string | null;
+  /** With `--as-is`: the line for the shell. `file` is then the folder in which it runs. */
+  readonly command?: string;
+  /** Without it: the line that `--as-is` would need. */
+  readonly line?: string;
 }
 
 /** What the user has typed, and where. */
@@ -47,6 +52,7 @@ export interface WrittenApp {
 interface AppSettings {
   readonly port: number;
   readonly nodeArgs: Words;
+  readonly asIs?: boolean;
 }
 
 type Words = readonly string[];
@@ -61,13 +67,19 @@ const typescriptLoaderPattern = /\btsx\b|ts-node|swc|esbuild|tsimp|jiti|-types\b
 /** The flags of node and tsx whose value may be the next word. */
 const valuedFlagPattern =
   /^(?:-r|-C|--(?:require|import|(?:experimental-)?loader|conditions|env-file(?:-if-exists)?|title|disable-warning|dns-result-order|unhandled-rejections|inspect-port|max-http-header-size|icu-data-dir|openssl-config|watch-path|tsconfig|include|exclude|ignore|run))$/;
-/** The same for nodemon and other watchers. */
-const valuedWatcherFlagPattern = /^(?:-[wexid]|--(?:watch|ext|exec|ignore|ignore-watch|delay|config|signal))$/;
-const launcher = 'a launcher, and Limpet starts the app directly';
+/** What runs a file of another language, by its ending. */
+const interpreters: Readonly<Record<string, Words>> = {
+  '.sh': ['sh'],
+  '.py': ['python3'],
+  '.rb': ['ruby'],
+  '.php': ['php'],
+  '.pl': ['perl'],
+  '.jar': ['java', '-jar'],
+};
 
 /** Throws LIMPET_APP_FILE with the remedy if the command cannot be run, LIMPET_APP_TYPESCRIPT or LIMPET_USAGE. */
 export function resolveApp(written: WrittenApp, settings: AppSettings): AppCommand {
-  const app = new CommandResolver(written, settings).resolve();
+  const app = settings.asIs ? takeAsIs(written, written.folder) : new CommandResolver(written, settings).resolve();
   return { ...app, ...findReleaseLink(app, written) };
 }
 
@@ -77,12 +89,8 @@ class CommandResolver {
   readonly #env: Record<string, string> = {};
   #cwd: string | null = null;
   #commands = 0;
-  /** The first reason why the program must not be started as it is, with the parts of the command that replaces it. */
-  #obstacle: string | null = null;
-  readonly #steps: string[] = [];
-  readonly #wrapper: string[] = [];
-  readonly #assignments: string[] = [];
-  #isWatched = false;
+  /** All that the user has asked for, as a line for the shell. */
+  #whole: string;
 
   /** Programs that start the app as a child process, by name. Each gets its arguments. */
   readonly #launchers = new Map<string, (args: Words, name: string) => AppCommand>(
@@ -92,10 +100,11 @@ class CommandResolver {
         ['npm pnpm yarn', this.#packageManager],
         ['npx pnpx exec env cross-env', this.#prefix],
         ['sh bash cross-env-shell', this.#shell],
-        ['dotenv dotenvx env-cmd', this.#envLoader],
-        ['nodemon node-dev ts-node-dev tsnd', this.#watcher],
+        [
+          'dotenv dotenvx env-cmd nodemon node-dev ts-node-dev tsnd nest concurrently npm-run-all run-p',
+          this.#launcher,
+        ],
         ['pm2 pm2-runtime forever', this.#processManager],
-        ['nest', this.#nest],
       ] as const
     ).flatMap(([names, read]) => names.split(' ').map((name) => [name, read.bind(this)] as const)),
   );
@@ -103,6 +112,7 @@ class CommandResolver {
   constructor(written: WrittenApp, settings: AppSettings) {
     this.#written = written;
     this.#settings = settings;
+    this.#whole = formatLine(written);
   }
 
   /** A file comes before a command of the same name, unless arguments follow. */
@@ -126,14 +136,18 @@ class CommandResolver {
     } catch (error) {
       if (typeof readManifest(path)?.scripts?.start === 'string') {
         this.#cwd = path;
+        const start = formatCommand(['npm', 'start', ...(rest.length === 0 ? [] : ['--', ...rest])]);
+        this.#whole = path === folder ? start : `${formatCommand(['cd', first])} && ${start}`;
         return this.#script('start', rest);
       }
       if (existsSync(path) || !(isCommand || /^\S+\s/.test(first))) throw error;
       const [word = ''] = parseCommand(first, {}).words;
-      if (this.#launcherOf(word) === null && !assignmentPattern.test(word) && this.#findBin(word) === null) throw error;
+      const isProgram = this.#findBin(word) !== null || (word.includes('/') && isFile(resolve(folder, word)));
+      if (this.#launcherOf(word) === null && !/^\w+=|^(?:cd|export)$/.test(word) && !isProgram) throw error;
       return this.#line(first, rest);
     }
-    return this.#executable(file, rest, [first, ...rest]);
+    this.#whole = formatCommand([...wordsForFile(first, file), ...rest]);
+    return this.#executable(file, rest);
   }
 
   get #folder(): string {
@@ -150,10 +164,7 @@ class CommandResolver {
     for (const text of commands.slice(0, -1)) this.#step(text);
     const last = commands.at(-1) ?? '';
     const { words, rest } = parseCommand(last, this.#variables);
-    if (/^(?:\|(?!\|)|\d?>|&>)/.test(rest))
-      this.#obstacle ??= `only a shell can do "${rest}", and Limpet collects the output`;
-    else if (rest !== '')
-      throw this.#refuse(`only a shell can run "${last}": start the server's file directly, with limpet start <file>`);
+    if (rest !== '') throw this.#needsAsIs(`only a shell can run "${last}"`);
     return this.#command([...words, ...args]);
   }
 
@@ -164,19 +175,14 @@ class CommandResolver {
     if (rest === '' && name === 'cd' && args.length === 1) {
       this.#cwd = resolve(this.#folder, args[0] ?? '');
       if (!existsSync(this.#cwd)) throw this.#refuse(`there is no folder ${shown(this.#cwd)}`);
-      this.#steps.push(text);
     } else if (rest === '' && name === 'export' && args.every((word) => assignmentPattern.test(word))) {
       for (const word of args) this.#assign(word);
-    } else {
-      this.#obstacle ??= `it runs "${text}" before the app, and is therefore ${launcher}`;
-      this.#steps.push(this.#isLocalBin(name) ? `npx ${text}` : text);
-    }
+    } else throw this.#needsAsIs(`it runs "${text}" before the app`);
   }
 
   #assign(word: string): void {
     const [, name = '', value = ''] = assignmentPattern.exec(word) ?? [];
     this.#env[name] = value;
-    this.#assignments.push(`${name}=${formatCommand([value])}`);
   }
 
   #command([word, ...args]: Words): AppCommand {
@@ -192,7 +198,7 @@ class CommandResolver {
     const file = word.includes('/') ? findFile(word, this.#folder) : this.#findBin(word);
     if (file === null)
       throw this.#refuse(`there is no command ${word} in node_modules/.bin or PATH (is it installed?)`);
-    return this.#executable(file, args, [word, ...args]);
+    return this.#executable(file, args);
   }
 
   #launcherOf(word: string): string | null {
@@ -211,25 +217,20 @@ class CommandResolver {
   }
 
   /** A file that the user or a script runs. Only its first bytes show whether it is for Node. */
-  #executable(file: string, args: Words, words: Words): AppCommand {
+  #executable(file: string, args: Words): AppCommand {
     this.#refusePm2File(file);
-    if (basename(file) === 'next' && args[0] === 'dev')
-      throw this.#refuse(
-        'next dev serves from a child process, which Limpet cannot run in several nodes. Develop with npx next dev alone, and give Limpet the built app: npx next build && limpet start next start',
-      );
+    if (basename(file) === 'next' && args[0] === 'dev') throw this.#needsAsIs('next dev serves from a child process');
     if (/\.(?:json|ya?ml)$/i.test(file))
       throw this.#refuse(`${shown(file)} is not a Node program. If it has Limpet's settings, name it with --config`);
     const head = scriptEndingPattern.test(file) ? '' : readHead(file);
-    const interpreter = /^#!\s*(?:\S*\/env\s+(?:-\S+\s+)*)?(?:\S*\/)?(\S+)/.exec(head)?.[1] ?? null;
+    const interpreter = interpreterOf(head);
     // A script may be valid for both the shell and Node. Its second line then is a comment for Node.
     const isForBoth = /^.*\n\s*(?:(['"]):\1\s*)?\/\//.test(head);
     if (!isForBoth && (/^(?:ba|da|z|k|a)?sh$/.test(interpreter ?? '') || file.endsWith('.sh')))
       return this.#shellScript(file, head, args);
-    if (head.slice(0, 64).includes('\0') || /^(?:python|ruby|php|perl)/.test(interpreter ?? '')) {
-      const remedy = "start the server's file directly with limpet start <file>, or run it yourself and use --upstream";
-      throw this.#refuse(`${shown(file)} is not a Node program: ${remedy}`);
-    }
-    return this.#finish(words, () => ({ ...this.#withLoader(file, []), args }));
+    if (isBinary(head) || /^(?:python|ruby|php|perl)/.test(interpreter ?? '') || extname(file) in interpreters)
+      throw this.#needsAsIs(`${shown(file)} is not a Node program`);
+    return this.#finish({ ...this.#withLoader(file, []), args });
   }
 
   /** pnpm puts a shell script into `.bin` where npm has a link. Its last `exec` names the real file. */
@@ -247,10 +248,7 @@ class CommandResolver {
         this.#env.NODE_PATH = [modules, this.#variables.NODE_PATH ?? []].flat().join(delimiter);
       return this.#command([...words.map((word) => word.replace(/\$basedir\w*/, dirname(file))), ...args]);
     }
-    const command = last === '' || rest !== '' ? '<file>' : formatStart(words.slice(words[0] === 'exec' ? 1 : 0));
-    throw this.#refuse(
-      `${shown(file)} is a shell script, and Limpet starts the app directly: let the script end with exec limpet start ${command}, and run the script`,
-    );
+    throw this.#needsAsIs(`${shown(file)} is a shell script`);
   }
 
   #node(args: Words, name: string): AppCommand {
@@ -263,22 +261,19 @@ class CommandResolver {
     if (script !== undefined) return this.#script(script, operands);
     if (target === undefined || flags.some(([flag]) => /^(?:-[ep]|--eval|--print)$/.test(flag ?? '')))
       throw this.#refuse(`${name} needs a file here`);
-    if (isTsxWatch || given('--watch') || given('--watch-path')) this.#watch(`${name} in watch mode`);
+    if (isTsxWatch || given('--watch') || given('--watch-path'))
+      throw this.#needsAsIs(`${name} in watch mode is a launcher`);
     if (target.includes('/') && this.#launcherOf(target) !== null) return this.#command(operands);
-    const kept = flags.filter(([flag]) => !/^--(?:watch.*|clear-screen|include|exclude|ignore)$/.test(flag ?? ''));
     const tsconfig = given('--tsconfig')?.[1];
     if (tsconfig !== undefined) this.#env.TSX_TSCONFIG_PATH = tsconfig;
     if (isTsx && given('--no-cache')) this.#env.TSX_DISABLE_CACHE = '1';
-    const nodeArgs = kept.filter(([flag]) => flag !== '--tsconfig' && flag !== '--no-cache').flatMap(joinFlag);
-    const words = [...(isTsx || kept.length > 0 ? [name] : []), ...kept.flatMap(joinFlag), ...operands];
-    return this.#finish(words, () => {
-      const file = findFile(target, this.#folder);
-      if (!isTsx) return { ...this.#withLoader(file, nodeArgs, true), args: appArgs };
-      const bin = this.#findBin('tsx');
-      const tsx = findTsx(file) ?? (bin === null ? null : findTsx(realpathSync(bin)));
-      if (tsx === null) throw this.#refuse('tsx is not installed: npm install --save-dev tsx');
-      return { file, nodeArgs: ['--import', tsx, ...nodeArgs], args: appArgs };
-    });
+    const nodeArgs = flags.filter(([flag]) => flag !== '--tsconfig' && flag !== '--no-cache').flatMap(joinFlag);
+    const file = findFile(target, this.#folder);
+    if (!isTsx) return this.#finish({ ...this.#withLoader(file, nodeArgs, true), args: appArgs });
+    const bin = this.#findBin('tsx');
+    const tsx = findTsx(file) ?? (bin === null ? null : findTsx(realpathSync(bin)));
+    if (tsx === null) throw this.#refuse('tsx is not installed: npm install --save-dev tsx');
+    return this.#finish({ file, nodeArgs: ['--import', tsx, ...nodeArgs], args: appArgs });
   }
 
   /** Adds tsx for a TypeScript file, unless the user has chosen a loader. `isNodeNamed`: Node's own type stripping is such a choice. */
@@ -299,9 +294,7 @@ class CommandResolver {
       /^(?:workspaces?|-[wCFr]|--(?:workspace|prefix|filter|cwd|dir)\b.*)$/.test(word),
     );
     if (option !== undefined || script.startsWith('-'))
-      throw this.#refuse(
-        `Limpet does not know "${option ?? script}" of ${name}: run limpet start ${name} start directly in the folder of the app`,
-      );
+      throw this.#needsAsIs(`Limpet does not know "${option ?? script}" of ${name}`);
     if (script === '') throw this.#refuse(`${name} needs a script: limpet start ${name} start`);
     const folder = findPackageFolder(this.#folder);
     const isScript = folder !== null && typeof readManifest(folder)?.scripts?.[script] === 'string';
@@ -321,8 +314,6 @@ class CommandResolver {
       throw this.#refuse(
         `${shown(join(folder, 'package.json'))} has no script "${name}"${didYouMean(name, Object.keys(scripts))}`,
       );
-    const from = this.#steps.length === 0 ? this.#written.folder : this.#folder;
-    if (folder !== from) this.#steps.push(formatCommand(['cd', relative(from, folder)]));
     this.#cwd = folder;
     if (typeof scripts[`pre${name}`] === 'string') this.#step(formatCommand(['npm', 'run', `pre${name}`]));
     const config = Object.entries(Object(manifest.config)).map(([key, value]) => [`npm_package_config_${key}`, value]);
@@ -343,8 +334,7 @@ class CommandResolver {
   #prefix(args: Words, name: string): AppCommand {
     const { flags, operands } = splitFlags(args, /^$/);
     const unknown = flags.find(([flag]) => !/^(?:-y|--yes|--no|--no-install)$/.test(flag ?? ''));
-    if (unknown !== undefined)
-      throw this.#refuse(`Limpet does not know "${unknown[0]}" of ${name}: start the app's own command directly`);
+    if (unknown !== undefined) throw this.#needsAsIs(`Limpet does not know "${unknown[0]}" of ${name}`);
     return this.#command(operands);
   }
 
@@ -358,37 +348,8 @@ class CommandResolver {
     return this.#shellScript(file, readHead(file), operands.slice(1));
   }
 
-  /** These expand and decrypt values by rules of their own, so they have to run: in front of Limpet. */
-  #envLoader(args: Words, name: string): AppCommand {
-    const own = args[0] === 'run' ? 1 : 0;
-    const { operands } = splitFlags(args.slice(own), /^(?:-[efvcr]|--(?:file|env-file|env|environments))$/);
-    this.#obstacle ??= `${name} is ${launcher}`;
-    const before = args.slice(0, args.length - operands.length).filter((word) => word !== '--');
-    this.#wrapper.push(formatCommand(['npx', name, ...before, ...(name === 'env-cmd' ? [] : ['--'])]));
-    return this.#command(operands);
-  }
-
-  #watch(name: string): void {
-    this.#obstacle ??= `${name} is ${launcher}`;
-    this.#isWatched = true;
-  }
-
-  #watcher(args: Words, name: string): AppCommand {
-    this.#watch(name);
-    const { flags, operands } = splitFlags(
-      args,
-      new RegExp(`${valuedWatcherFlagPattern.source}|${valuedFlagPattern.source}`),
-    );
-    const runner = flags.find(([flag]) => flag === '--exec' || flag === '-x')?.[1];
-    const preloads = flags.filter(([flag]) => /^(?:-r|--require|--import)$/.test(flag ?? '')).flat();
-    const files = operands.filter(
-      (word, at) =>
-        at === 0 ||
-        (!valuedWatcherFlagPattern.test(`${word}`) && !valuedWatcherFlagPattern.test(operands[at - 1] ?? '')),
-    );
-    if (runner !== undefined) return this.#line(runner, files);
-    if (name.startsWith('ts')) return this.#command(['ts-node', ...preloads, ...files]);
-    return this.#node([...preloads, ...(files.length === 0 ? ['.'] : files)], 'node');
+  #launcher(_: Words, name: string): AppCommand {
+    throw this.#needsAsIs(`${name} is a launcher`);
   }
 
   #refusePm2File(file: string): void {
@@ -396,30 +357,23 @@ class CommandResolver {
     if (advice !== null) throw this.#refuse(advice);
   }
 
+  /** Limpet takes their place. Most of them would put the app into the background. */
   #processManager(args: Words, name: string): AppCommand {
     for (const word of args) this.#refusePm2File(resolve(this.#folder, word));
     const file = args.find((word) => scriptEndingPattern.test(word) && !word.includes('.config.'));
     throw this.#refuse(
-      `${name} is ${launcher}: limpet start ${file === undefined ? '<file>' : formatCommand([file])} (docs/migration.md has the options)`,
+      `${name} is a process manager, as Limpet is: limpet start ${file === undefined ? '<file>' : formatCommand([file])} (docs/migration.md has the options)`,
     );
   }
 
-  /** `nest start` compiles the project, and then runs the result as its child. */
-  #nest(args: Words): AppCommand {
-    this.#obstacle ??= `nest is ${launcher}`;
-    this.#steps.push('npx nest build');
-    const { entryFile = 'main', root = '' } = readNestSettings(this.#folder);
-    const files = [join('dist', String(root)), 'dist/src'].map((folder) => join(folder, `${entryFile}.js`));
-    const file = files.find((one) => isFile(join(this.#folder, one))) ?? files[0] ?? '';
-    return this.#node([file, ...(args.includes('--') ? args.slice(args.indexOf('--') + 1) : [])], 'node');
+  #finish(app: AppFile & Pick<AppCommand, 'args'>): AppCommand {
+    return { ...app, env: this.#env, cwd: this.#cwd, line: this.#whole };
   }
 
-  /** `words` start the program without a launcher. Its file may not exist before the steps have run. */
-  #finish(words: Words, find: () => Omit<AppCommand, 'env' | 'cwd'>): AppCommand {
-    if (this.#obstacle === null) return { ...find(), env: this.#env, cwd: this.#cwd };
-    const start = [...this.#assignments, ...this.#wrapper, 'limpet start', formatStart(words)];
-    const steps = [...this.#steps, [...start, ...(this.#isWatched ? ['--watch'] : [])].join(' ')];
-    throw this.#refuse(`${this.#obstacle}: ${steps.join(' && ')}`);
+  #needsAsIs(why: string): LimpetError {
+    return this.#refuse(
+      `${why}, so Limpet cannot load the app. Name the server's own Node file, or run all of it as it is: ${formatAsIsStart(this.#whole)}`,
+    );
   }
 
   #refuse(why: string): LimpetError {
@@ -428,13 +382,22 @@ class CommandResolver {
   }
 }
 
-/** The arguments of `limpet start` for a command. One with flags or arguments for a file is quoted, so that they stay its own. */
-function formatStart(command: Words): string {
-  const words = command[0] === 'node' && command.length === 2 ? command.slice(1) : command;
-  const isFileFirst = /[./]/.test(words[0] ?? '');
-  if (words.length === 1 || (!isFileFirst && !words.some((word) => word.startsWith('-')))) return formatCommand(words);
-  return formatCommand([formatCommand(isFileFirst ? ['node', ...words] : words)]);
+/** The words with which a shell runs the file that the user has named as `written`. */
+function wordsForFile(written: string, file: string): Words {
+  if (scriptEndingPattern.test(file)) return [/\.[cm]?js$/.test(file) ? 'node' : 'tsx', written];
+  const head = readHead(file);
+  const interpreter = interpreterOf(head);
+  const isExecutable = (statSync(file).mode & 0o111) !== 0 && (interpreter !== null || head.startsWith('\x7fELF'));
+  const before = interpreter === null ? interpreters[extname(file)] : [interpreter];
+  if (isExecutable || (before === undefined && isBinary(head)))
+    return [written.includes('/') ? written : `./${written}`];
+  return [...(before ?? ['node']), written];
 }
+
+const isBinary = (head: string): boolean => head.slice(0, 64).includes('\0');
+
+const interpreterOf = (head: string): string | null =>
+  /^#!\s*(?:\S*\/env\s+(?:-\S+\s+)*)?(?:\S*\/)?(\S+)/.exec(head)?.[1] ?? null;
 
 /** The flags before the first other word, each with its value if it has one, and the words from there on. */
 function splitFlags(args: Words, valued: RegExp): { readonly flags: readonly Words[]; readonly operands: Words } {
@@ -463,13 +426,5 @@ function readHead(file: string): string {
     return new TextDecoder().decode(bytes.subarray(0, length)).replaceAll('\r\n', '\n');
   } catch {
     return '';
-  }
-}
-
-function readNestSettings(folder: string): { readonly entryFile?: unknown; readonly root?: unknown } {
-  try {
-    return Object(JSON.parse(new TextDecoder().decode(readFileSync(join(folder, 'nest-cli.json')))));
-  } catch {
-    return {};
   }
 }

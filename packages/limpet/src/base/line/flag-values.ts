@@ -94,19 +94,28 @@ function readSurroundings(call: Invocation) {
 }
 
 /** A file is named from where the command runs. A command such as `npm start` runs in the folder of `--cwd`. */
-function readProgram(call: Invocation, written: string) {
+function readProgram(call: Invocation, written: string, asIs: boolean) {
   const { cwd, envFiles } = readSurroundings(call);
-  const folder = cwd === null || existsSync(resolve(call.folder, written)) ? call.folder : cwd;
+  const folder = cwd === null || (!asIs && existsSync(resolve(call.folder, written))) ? call.folder : cwd;
   const environment = Object.assign({ ...call.environment }, ...envFiles.map(readEnvFile));
-  const app = resolveApp({ ...call, folder, environment, words: [written] }, { port: 0, nodeArgs: [] });
+  const app = resolveApp({ ...call, folder, environment, words: [written] }, { port: 0, nodeArgs: [], asIs });
   // A command may change into a folder below `--cwd`.
   const program = { ...app, envFiles, cwd: folder === cwd ? (app.cwd ?? cwd) : (cwd ?? app.cwd) };
   return { ...program, ...findReleaseLink(program, call) };
 }
 
+/** Whether the cluster takes each version as a command of the shell. If it cannot be asked, the next query says why. */
+const runsAsIs = (call: Invocation): Promise<boolean> =>
+  connect(call)
+    .then((ask) => ask('status', null))
+    .then(
+      ({ isAsIs }) => isAsIs === true,
+      () => false,
+    );
+
 /** What the supervisor needs to start the version that the command names. Without a file, that is the running one's. */
-export function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
-  const program = written === undefined ? readSurroundings(call) : readProgram(call, written);
+export async function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
+  const program = written === undefined ? readSurroundings(call) : readProgram(call, written, await runsAsIs(call));
   const version = call.flags.get('--name')?.[0] ?? null;
   return { version, program, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
 }

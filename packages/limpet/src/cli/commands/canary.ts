@@ -19,7 +19,7 @@ import { runDeploy } from './deploy.ts';
 const sharePercent = 5;
 
 async function start(call: Invocation, ask: Ask, [file]: readonly string[]): Promise<ExitCode> {
-  const fresh = readVersion(call, file, null);
+  const fresh = await readVersion(call, file, null);
   const share = readPercent(call, '--share', sharePercent);
   const made = await ask('canary', {
     ...fresh,

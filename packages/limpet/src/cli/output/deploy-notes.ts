@@ -10,7 +10,7 @@ import { realOf } from '../../service/changes.ts';
 
 type NotedVersion = Pick<VersionStatus, 'name' | 'share' | 'keptUntilMs' | 'nodes' | 'requests' | 'errors' | 'refused'>;
 
-interface NotedStatus extends Pick<Status, 'appFile'> {
+interface NotedStatus extends Pick<Status, 'appFile' | 'isAsIs'> {
   readonly versions: readonly NotedVersion[];
 }
 
@@ -49,11 +49,14 @@ export function describeRefusals(status: NotedStatus, made: NotedVersion, old: R
   ];
 }
 
-function describeWayBack({ versions, appFile }: NotedStatus, { name, file, isPushed }: ReplacedVersion): string {
+function describeWayBack(
+  { versions, appFile, isAsIs }: NotedStatus,
+  { name, file, isPushed }: ReplacedVersion,
+): string {
   if (isPushed && file !== appFile) return 'run limpet rollback --previous';
   if (versions.some((one) => one.name === name && one.nodes.length > 0)) return 'run limpet rollback';
   if (file === null || file === appFile) return 'restore the old files, and run limpet deploy';
-  return `run ${formatCommand(['limpet', 'deploy', file])}`;
+  return `run ${formatCommand(['limpet', 'deploy', ...(isAsIs ? ['--cwd'] : []), file])}`;
 }
 
 /** A deploy replaces only the main version. `deployed`: the two versions of that deploy. */

@@ -19,13 +19,20 @@ const backgroundNames = /worker|queue|job|cron|consumer|scheduler|bot\b/i;
  * `--ready-timeout`, so it also counts that down.
  */
 export function hintWhenNotReady(
-  { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
+  {
+    waitReady,
+    readyPath,
+    readyTimeout,
+    asIs,
+    appPort,
+  }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'> & Partial<Pick<Settings, 'asIs' | 'appPort'>>,
   hasLimit: boolean,
   appFile: string,
   print: (line: string) => void,
 ): (event: ClusterEvent) => void {
+  const port = appPort ? `port ${appPort}` : 'the port that it gets in $PORT';
   const what = [
-    'calls listen(process.env.PORT) on an HTTP server',
+    asIs ? `listens on ${port}` : 'calls listen(process.env.PORT) on an HTTP server',
     ...(waitReady ? ["calls process.send('ready')"] : []),
     ...(readyPath === null ? [] : [`responds to ${readyPath} without an error`]),
   ].join(' and ');
@@ -44,7 +51,7 @@ export function hintWhenNotReady(
     timer = setTimeout(() => {
       const left = formatTimeLeft(readyTimeout - atMs);
       print(nowMs === 0 ? hint : `the app is not ready yet, and has ${left} left (--ready-timeout)`);
-      if (backgroundNames.test(basename(appFile))) hintAtBackground();
+      if (!asIs && backgroundNames.test(basename(appFile))) hintAtBackground();
       if (hasLimit) remindAt(atMs + reminderMs - (atMs % reminderMs), atMs);
     }, atMs - nowMs).unref();
   };

@@ -45,7 +45,8 @@ export interface StartPlanner {
  */
 export async function openPlanner({ settings, app }: StartRequest, start: StartContext): Promise<StartPlanner> {
   await assertStoreClient(settings);
-  const copy = app === null ? { preload: null, notice: null } : chooseInstallation(app.file, ownInstallation());
+  const copy =
+    app === null || settings.asIs ? { preload: null, notice: null } : chooseInstallation(app.file, ownInstallation());
   const preload = copy.preload === null ? preloadEntry : pathToFileURL(copy.preload);
   return {
     notice: copy.notice,

@@ -133,7 +133,7 @@ export async function runCluster(
   const hintAtListen = hintWhenNotReady(
     first.settings,
     first.origins.readyTimeout !== 'default',
-    first.app?.file ?? '',
+    first.app?.command ?? first.app?.file ?? '',
     log.info,
   );
   const onEvent = (event: ClusterEvent): void => {
@@ -148,7 +148,7 @@ export async function runCluster(
     if (event.kind === 'stopped') onStopped();
     if (event.kind !== 'all-failed') return;
     failure = new LimpetError('LIMPET_ALL_NODES_FAILED', {
-      app: first.app?.file ?? '',
+      app: first.app?.command ?? first.app?.file ?? '',
       reason: formatReason(event),
     });
     void cluster?.stop();

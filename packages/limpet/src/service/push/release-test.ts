@@ -27,7 +27,7 @@ export async function testRelease(
   const runner = startRunner(command, false, { cwd: release, env: environment }).on('error', () => {});
   for (const signal of endSignals) process.once(signal, () => runner.destroy());
   try {
-    const fresh = readVersion(call, call.words[0], null);
+    const fresh = await readVersion(call, call.words[0], null);
     const program = { ...fresh.program, release: { link: site.current, folder: release } };
     const body = { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !environment.OVER, keepMs: null };
     // It is imported late, because only a test needs http-proxy.

@@ -132,7 +132,7 @@ async function replaceAll(
 
   const serving = cluster.state.ring.filter((node) => cluster.desired.main.nodes.includes(node));
   const only = serving.find((node) => servesAlone(node, serving));
-  if (only !== undefined && findOwnUnfinished(cluster) === null) {
+  if (only !== undefined && !options.asIs && findOwnUnfinished(cluster) === null) {
     enter('trial', `${only} is the only node that serves, so the app has to start in a trial first`);
     const failure = await tryApp(cluster, only);
     if (failure !== null) return failure;

@@ -43,7 +43,8 @@ export interface OverdueStart {
   outcome: 'ready' | 'killed' | null;
 }
 
-export type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'>;
+export type ReadyOptions = Pick<Config, 'readyTimeoutMs' | 'ownEndMs' | 'waitReady' | 'readyPath' | 'appPort'> &
+  Partial<Pick<Config, 'asIs'>>;
 
 /** The app does not listen yet, or says with 503 that it is still starting. */
 export const saysStarting = (readyPathStatus: number | null): boolean => (readyPathStatus ?? 503) === 503;
@@ -62,8 +63,9 @@ export function planOverdueStart(
   readyPathStatus: number | null,
 ): OverdueStart {
   const { readyTimeoutMs, ownEndMs, waitReady, readyPath, appPort } = options;
+  const anyPort = options.asIs ? 'the port in PORT' : 'a port';
   const steps = [
-    ...(readyPathStatus !== null ? [] : [appPort === null ? 'listen on a port' : `listen on port ${appPort}`]),
+    ...(readyPathStatus !== null ? [] : [`listen on ${appPort === null ? anyPort : `port ${appPort}`}`]),
     ...(waitReady ? ["call process.send('ready')"] : []),
     ...(readyPath === null ? [] : [`respond to ${readyPath} with a status from 200 to 399`]),
   ];

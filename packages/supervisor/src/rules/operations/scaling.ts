@@ -1,3 +1,4 @@
+import { explainFixedPort } from '@limpet/config';
 import { LimpetError, type NodeId } from '@limpet/core';
 import { type DesiredState, freeNodes, nodesOf } from '../../base/desired-state.ts';
 import { badCommand } from '../../base/events.ts';
@@ -87,6 +88,7 @@ export function scaleNodes(step: OperationStep, count: number): void {
   if (!Number.isInteger(count) || count < 1 || count > countMax) {
     throw badCommand(`scale needs a whole number from 1 to ${countMax}`);
   }
+  if (count > 1) assertMayRunTwice(step, `a scale to ${count} nodes`);
   // A stopping node of another version keeps its name until it has ended. One of this version can be reused.
   const ending = step.state.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
   const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
@@ -95,6 +97,11 @@ export function scaleNodes(step: OperationStep, count: number): void {
   const nodes = [...main.nodes.filter((node) => !removed.includes(node)), ...fresh];
   setNodes(step, { versions: [{ ...main, nodes }, ...others] });
   report(step, null, 'scale', `scaling from ${main.nodes.length} to ${count} ${count === 1 ? 'node' : 'nodes'}`);
+}
+
+/** Throws LIMPET_BAD_COMMAND if the app is a command with a fixed port. `cause`: what would start a second process. */
+export function assertMayRunTwice({ options: { asIs, appPort } }: OperationStep, cause: string): void {
+  if (asIs && appPort !== null) throw badCommand(explainFixedPort(appPort, cause));
 }
 
 /**

@@ -1,0 +1,28 @@
+/**
+ * The worker of a node with `--as-is`. To the rest of Limpet it is an ordinary app. It runs the command with a port of its own, listens once
+ * the command does, passes requests and WebSockets on, and ends when the command ends. Its one argument is the command.
+ */
+import { createServer } from 'node:http';
+import type { Socket } from 'node:net';
+import { LimpetError } from '@limpet/core';
+import { startRelayWorker } from '@limpet/worker/relay-worker';
+import { RunningCommand } from './command.ts';
+import { CommandPort, findFreePort } from './command-port.ts';
+import { Relay } from './relay.ts';
+
+// First, because the worker takes over every `listen` of its process.
+const freePort = await findFreePort();
+const worker = await startRelayWorker();
+const port = new CommandPort(worker.settings.appPort ?? freePort, worker);
+if (await port.isTaken()) worker.fail(new LimpetError('LIMPET_COMMAND_PORT', { port: port.number }));
+else await serve(process.argv[2] ?? '');
+
+async function serve(line: string): Promise<void> {
+  const relay = new Relay(port, worker, () => server.close());
+  const server = createServer((req, res) => relay.request(req, res));
+  server.on('upgrade', (req, socket, head) => relay.upgrade(req, socket as Socket, head));
+  const command = new RunningCommand(line, port.number, worker, () => relay.close());
+  await port.untilOpen();
+  command.markReady();
+  server.listen(Number(process.env.PORT));
+}

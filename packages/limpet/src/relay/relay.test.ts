@@ -1,0 +1,231 @@
+import { once } from 'node:events';
+import { Agent, createServer, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import { type AddressInfo, connect, createServer as createTcpServer, type Server, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { Relay } from './relay.ts';
+
+const ok = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok';
+
+async function listen(server: Server, port = 0): Promise<number> {
+  const sockets = new Set<Socket>();
+  server.on('connection', (socket) => sockets.add(socket.on('error', () => {})));
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+/** A relay in front of `command`, which stands for the command's server. A request that it gives back gets 421 or 503. */
+async function relayTo(command: Server) {
+  const number = await listen(command);
+  const reopened = new EventTarget();
+  const port = { number, host: '127.0.0.1', untilOpen: async () => void (await once(reopened, 'open')) };
+  const giveBack = (req: IncomingMessage, mayRetry: boolean): void =>
+    void req.socket.end(`HTTP/1.1 ${mayRetry ? 421 : 503} Back\r\nContent-Length: 0\r\n\r\n`);
+  const relay = new Relay(port, { giveBack, settings: { deadlineMs: 600_000 } }, () => {});
+  onTestFinished(() => relay.close());
+  const front = createServer((req, res) => relay.request(req, res));
+  front.on('upgrade', (req, socket, head) => relay.upgrade(req, socket as Socket, head));
+  const frontPort = await listen(front);
+  const agent = new Agent({ keepAlive: true });
+  const open = (options: RequestOptions = {}) => request({ host: '127.0.0.1', port: frontPort, agent, ...options });
+  const ask = async (options: RequestOptions = {}, body?: string | Buffer) => {
+    const [response] = (await once(open(options).end(body), 'response')) as [IncomingMessage];
+    return Object.assign(response, { body: await text(response) });
+  };
+  return { number, frontPort, front, relay, open, ask, reopen: () => reopened.dispatchEvent(new Event('open')) };
+}
+
+/** Calls `respond` for each piece that it reads, with the count of that connection's pieces. */
+const rawServer = (respond: (socket: Socket, count: number, piece: string) => void): Server =>
+  createTcpServer((socket) => {
+    let count = 0;
+    socket.on('data', (piece) => respond(socket, ++count, piece.toString('latin1')));
+  });
+
+describe('a command that closes an idle connection just as a request is sent', () => {
+  test.each([
+    ['in silence', (socket: Socket) => socket.destroy()],
+    ['with a 408', (socket: Socket) => socket.end('HTTP/1.1 408 Timeout\r\nContent-Length: 0\r\n\r\n')],
+  ])('fails no GET, if it does so %s', async (_, close) => {
+    const { ask } = await relayTo(rawServer((socket, count) => (count === 1 ? socket.write(ok) : close(socket))));
+    for (let round = 0; round < 3; round++) expect((await ask()).body).toBe('ok');
+  });
+
+  test('fails no POST, and gets none twice', async () => {
+    const got: string[] = [];
+    const command = rawServer((socket, count, piece) => {
+      got.push(piece.slice(0, piece.indexOf(' ')));
+      return count === 1 ? socket.write(ok) : socket.destroy();
+    });
+    const { ask } = await relayTo(command);
+    for (const method of ['GET', 'POST', 'POST']) expect((await ask({ method })).body).toBe('ok');
+    expect(got).toEqual(['GET', 'POST', 'POST']);
+  });
+});
+
+describe('a connection to the command', () => {
+  const portEcho = () => createServer((req, res) => res.end(String(req.socket.remotePort)));
+
+  test('carries the next GET too', async () => {
+    const { ask } = await relayTo(portEcho());
+    expect((await ask()).body).toBe((await ask()).body);
+  });
+
+  test("stays one visitor's after a sign-in with NTLM", async () => {
+    const { ask } = await relayTo(portEcho());
+    const agent = new Agent({ keepAlive: true });
+    const signedIn = (await ask({ agent, headers: { authorization: 'NTLM TlRM' } })).body;
+    expect((await ask()).body).not.toBe(signedIn);
+    expect((await ask({ agent, method: 'POST' })).body).toBe(signedIn);
+  });
+
+  test('is not used again after a HEAD, whose body the command may send all the same', async () => {
+    const command = rawServer((socket, count) => socket.write(count === 1 ? ok.slice(0, -2) : 'ok'));
+    const { ask } = await relayTo(command);
+    for (let round = 0; round < 2; round++) expect((await ask({ method: 'HEAD' })).statusCode).toBe(200);
+  });
+});
+
+describe('a request body', () => {
+  const body = Buffer.alloc(3_000_000, 'a');
+
+  test.each([
+    ['its length', {}],
+    ['chunks', { 'transfer-encoding': 'chunked' }],
+  ])('with %s arrives whole at a command that responds first', async (_, headers) => {
+    const command = createServer();
+    const { ask } = await relayTo(command);
+    const asked = ask({ method: 'POST', headers }, body);
+    const [req, res] = await once(command, 'request');
+    const read = text(req);
+    res.end('accepted');
+    expect([(await asked).body, (await read).length]).toEqual(['accepted', body.length]);
+  });
+
+  test('does not hide the refusal of a command that resets the connection', async () => {
+    const command = createTcpServer({ pauseOnConnect: true }, (socket) => {
+      socket.once('data', () => socket.write('HTTP/1.1 413 Too Large\r\n\r\nno', () => socket.destroy())).resume();
+    });
+    const { ask } = await relayTo(command);
+    for (let round = 0; round < 5; round++)
+      expect(await ask({ method: 'POST' }, body)).toMatchObject({ statusCode: 413, body: 'no' });
+  });
+
+  test('streams while the response does', async () => {
+    const { open } = await relayTo(createServer((req, res) => req.pipe(res)));
+    const sent = open({ method: 'POST' });
+    sent.write('one');
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    expect(String(await once(response, 'data'))).toBe('one');
+    sent.end('two');
+    expect(await text(response)).toBe('two');
+  });
+
+  test('that its client cuts is cut for the command too', async () => {
+    const command = createServer();
+    const { open } = await relayTo(command);
+    const sent = open({ method: 'POST' }).on('error', () => {});
+    sent.write('half');
+    const [req] = await once(command, 'request');
+    sent.destroy();
+    await expect(text(req)).rejects.toThrow('aborted');
+  });
+
+  test('arrives although its client has left right after it', async () => {
+    const command = createServer();
+    const { frontPort } = await relayTo(command);
+    connect(frontPort, '127.0.0.1').end('POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\norder');
+    const read = new Promise((resolve) => command.on('request', (req) => req.once('data', resolve)));
+    expect(String(await read)).toBe('order');
+  });
+});
+
+describe('a response', () => {
+  const answering = (response: string) => relayTo(rawServer((socket) => socket.end(response, 'latin1')));
+
+  test("keeps its cookies, its bytes beyond ASCII and its trailers, and loses Limpet's own lines", async () => {
+    const name = 'attachment; filename="\xc3\xa4.txt"';
+    const lines = `Set-Cookie: a=1\r\nSet-Cookie: b=2\r\nLimpet-Verdict: gone\r\nContent-Disposition: ${name}`;
+    const sized = await (await answering(`HTTP/1.1 200 Fine\r\nContent-Length: 2\r\n${lines}\r\n\r\nok`)).ask();
+    expect(sized).toMatchObject({ statusMessage: 'Fine', body: 'ok' });
+    expect(sized.headers).toMatchObject({ 'set-cookie': ['a=1', 'b=2'], 'content-disposition': name });
+    expect(sized.headers).not.toHaveProperty('limpet-verdict');
+    const chunks = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\nX-Sum: 7\r\n\r\n';
+    expect((await (await answering(chunks)).ask()).trailers).toEqual({ 'x-sum': '7' });
+  });
+
+  test('may end with its connection, and follow early hints', async () => {
+    const { open } = await answering('HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\nHTTP/1.0 200 OK\n\nall');
+    const sent = open().end();
+    const [[hints], [response]] = await Promise.all([once(sent, 'information'), once(sent, 'response')]);
+    expect([hints.headers.link, await text(response)]).toEqual(['</a.css>', 'all']);
+  });
+
+  test('that the command cuts is cut for the client too', async () => {
+    const { ask } = await answering('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n');
+    await expect(ask()).rejects.toThrow('aborted');
+  });
+
+  test('begins with its head, and ends at the command when its client leaves', async () => {
+    const command = createServer((_, res) => res.writeHead(200).flushHeaders());
+    const { open } = await relayTo(command);
+    const sent = open().end();
+    const [[, res], [response]] = await Promise.all([once(command, 'request'), once(sent, 'response')]);
+    response.destroy();
+    await once(res, 'close');
+    expect(res.writableEnded).toBe(false);
+  });
+
+  test.each([
+    ['http://127.0.0.1:PORT/a?b', 'https://shop.example/a?b'],
+    ['https://localhost:PORT/a', 'https://shop.example/a'],
+    ['http://shop.example:PORT/a/', 'https://shop.example/a/'],
+    ['http://other.example:PORT/a', 'http://other.example:PORT/a'],
+  ])('that redirects to %s leads to %s', async (location, expected) => {
+    const command = createServer((_, res) => res.writeHead(302, { location: withPort(location) }).end());
+    const { ask, number } = await relayTo(command);
+    const withPort = (url: string): string => url.replace('PORT', String(number));
+    const headers = { host: 'shop.example', 'x-forwarded-host': 'shop.example', 'x-forwarded-proto': 'https' };
+    expect((await ask({ headers })).headers.location).toBe(withPort(expected));
+  });
+});
+
+describe('a POST that finds the port closed', () => {
+  async function postToClosed() {
+    const command = createServer(async (req, res) => res.end(await text(req)));
+    const site = await relayTo(command);
+    await once(command.close(), 'close');
+    const asked = site.ask({ method: 'POST' }, 'order');
+    await once(site.front, 'request');
+    return { ...site, command, asked };
+  }
+
+  test('waits until the command listens again', async () => {
+    const { command, number, reopen, asked } = await postToClosed();
+    await once(command.listen(number, '127.0.0.1'), 'listening');
+    const timer = setInterval(reopen, 5);
+    expect((await asked.finally(() => clearInterval(timer))).body).toBe('order');
+  });
+
+  test('goes back to the balancer when the command has died', async () => {
+    const { relay, asked } = await postToClosed();
+    relay.close();
+    expect((await asked).statusCode).toBe(421);
+  });
+});
+
+test('passes the bytes of an upgraded connection both ways, until the command closes it', async () => {
+  const command = rawServer((socket, count, piece) =>
+    count === 1
+      ? socket.write('HTTP/1.1 101 Go\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n')
+      : socket.end(piece),
+  );
+  const { open } = await relayTo(command);
+  const [, socket] = await once(open({ headers: { connection: 'upgrade', upgrade: 'websocket' } }).end(), 'upgrade');
+  socket.write('echo');
+  expect(await text(socket)).toBe('echo');
+});

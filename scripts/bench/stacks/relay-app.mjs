@@ -1,0 +1,21 @@
+// An Express app without sessions: a page of 10 KB, a form, and a large download and upload.
+import { Readable } from 'node:stream';
+import express from 'express';
+
+const app = express();
+const rows = Array.from({ length: 200 }, (_, at) => ({ name: `Article ${at}`, cents: 199 + 37 * at }));
+const render = () =>
+  rows.map(({ name, cents }) => `<tr><td>${name}</td><td>${(cents / 100).toFixed(2)} EUR</td></tr>`).join('\n');
+const mebibyte = Buffer.alloc(2 ** 20, 'a');
+
+app.get('/', (_, res) => res.send(render()));
+app.post('/', express.urlencoded(), (_, res) => res.send(render()));
+app.get('/file/:mib', (req, res) => {
+  res.set('Content-Length', String(req.params.mib * mebibyte.length));
+  Readable.from(Array(Number(req.params.mib)).fill(mebibyte)).pipe(res);
+});
+app.put('/file', (req, res) => {
+  let bytes = 0;
+  req.on('data', ({ length }) => (bytes += length)).on('end', () => res.send(String(bytes)));
+});
+app.listen(process.env.PORT, '127.0.0.1');
