@@ -113,7 +113,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     // A host gets a copy of `node`, which conda-forge's does not survive.
     command: `${vitest} --project service`,
     isVitest: true,
-    needs: ['debootstrap', 'chromium'],
+    needs: ['debootstrap', 'chromium', 'redis-server'],
     probe: 'scripts/checks/test-host.sh probe',
   },
   package: withRegistry('package', 'the package, and the commands of the manual', ['curl']),

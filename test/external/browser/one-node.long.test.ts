@@ -158,3 +158,17 @@ test('a refusal that comes after its dialog has closed can be dismissed', async 
   await press(page, 'Dismiss');
   await page.locator('.refusal').waitFor({ state: 'detached' });
 });
+
+test('the card of the nodes has a row for each job, its failure and its log', async () => {
+  const flags = ['--job', 'sleep 600', '--job', `@yearly echo '<b>no report</b>'; exit 3 # ${'long'.repeat(30)}`];
+  const cluster = await startCluster({ app: demoApp, nodes: 1, flags });
+  const page = await open((await operate(cluster, 'dashboard')).trim());
+  const card = '[aria-labelledby=nodes]';
+  await expectText(page, card, /j1 running.*MiB.*sleep 600j2 waiting.*in \d.*@yearly echo '<b>/);
+  await operate(cluster, 'restart', 'j2');
+  await expectText(page, `${card} .warning`, 'the last run of j2 has failed (exit 3)');
+  await expectText(page, 'header', 'The job j2 has failed');
+  await expectFit(page, 'jobs');
+  await press(page, 'logs j2');
+  await expectText(page, 'dialog pre', '<b>no report</b>');
+});

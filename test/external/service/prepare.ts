@@ -14,6 +14,8 @@ export const version: string = JSON.parse(readFileSync(join(repositoryRoot, 'pac
 export const tarballName = `limpet-${version}.tgz`;
 /** What shop.mjs and chat.mjs need besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
 export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
+/** What queue.mjs needs. */
+export const queuePackages = 'bullmq@6 ioredis@6';
 /** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
 export const setupMs = 20 * 60_000;
 
@@ -82,6 +84,7 @@ export async function writeFiles(folder: string): Promise<string> {
     'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
   for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, old: 'former.tgz' }))
     await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
+  await runOnMachine('npm install --no-audit --cache "$1" $2', join(folder, 'own'), join(srv, 'npm'), queuePackages);
   const registry = await runOnMachine('npm config get registry', folder);
   // Debian's npm reads the second file.
   for (const file of ['usr/etc/npmrc', 'etc/npmrc'])

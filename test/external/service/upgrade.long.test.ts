@@ -1,12 +1,14 @@
 import { cpSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { ask } from '../../../packages/session/testing/redis-groups.ts';
+import { startRedis } from '../../../packages/session/testing/server.ts';
 import { findNode } from '../../../scripts/checks/programs.ts';
-import { waitUntil } from '../../support/wait-until.ts';
+import { hangMs, waitUntil } from '../../support/wait-until.ts';
 import { appAt } from './app.ts';
 import { acceptTerms, outside, renew, startAuthority } from './authority.ts';
 import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
-import { setupMs, tarballName, version } from './prepare.ts';
+import { queuePackages, setupMs, tarballName, version } from './prepare.ts';
 
 /* `limpet upgrade`. The services begin with 2.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
@@ -200,6 +202,63 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('third 8');
     await installNode('/srv/own-node');
     await orders.run('limpet service uninstall');
+  });
+});
+
+describe('a service with a BullMQ worker as its job', () => {
+  const tasks = appAt(host, '/srv/tasks', 8170);
+
+  test('does every task once through pushes, a rollback, a kill of the supervisor and an upgrade', async () => {
+    const redis = await startRedis(['--unixsocket', host.pathOf('/srv/redis.sock'), '--unixsocketperm', '777']);
+    onTestFinished(() => redis.stop());
+    const lives: string[] = [];
+    /** Expects exactly these further starts and ends of the worker. */
+    const expectLives = async (...next: string[]): Promise<void> => {
+      lives.push(...next);
+      const read = () => ask(redis, 'EVAL', "return table.concat(redis.call('LRANGE', 'lives', 0, -1), ',')", '0');
+      await expect.poll(read, { timeout: hangMs }).toBe(lives.join());
+    };
+    const release = (name: string): string => `sed "s/'one'/'${name}'/" /srv/tasks/queue.mjs >queue.mjs`;
+    await tasks.create();
+    host.write('/srv/tasks/queue.mjs', readFileSync(new URL('queue.mjs', import.meta.url), 'utf8'));
+    await tasks.run(`npm install ${queuePackages}\nnpm pkg set scripts.work='node queue.mjs work'`);
+    await tasks.run(
+      `${tasks.install} --git --job 'npm run work' --job '17 3 1,15 * * date +%F >>/var/lib/tasks/dates'`,
+    );
+    await expectLives('begin one tasks');
+    const filling = tasks.run('node queue.mjs fill');
+    // Its failure is reported below, unless a step fails first.
+    filling.catch(() => {});
+    try {
+      // With OVER=0s the new node starts beside the old one. Otherwise the old node ends first.
+      expect(await tasks.push(release('two'))).toContain('serves all users');
+      await expectLives('end one', 'begin two tasks');
+      expect(await tasks.push(release('three'), 'main', '', '')).toContain('serves all users');
+      await expectLives('end two', 'begin three tasks');
+      await tasks.run('limpet rollback --previous');
+      await expectLives('end three', 'begin two tasks');
+
+      const readStatus = async () => JSON.parse(await tasks.run('limpet status --json'));
+      const before = await readStatus();
+      await host.run(`kill -9 ${before.supervisor.pid}`);
+      await host.until('cd /srv/tasks\nlimpet status');
+      expect((await readStatus()).jobs[0]).toMatchObject({ state: 'running', pid: before.jobs[0].pid });
+      await upgrade('tasks');
+      await expectLives('end two', 'begin two tasks');
+    } finally {
+      await host.run('touch /run/filled');
+    }
+    const { added, begun, done } = JSON.parse(await filling);
+    process.stdout.write(`${added.length} tasks were added, ${begun.length} begun and ${done.length} done\n`);
+    expect(added.length).toBeGreaterThan(0);
+    expect([begun.sort(), done.sort()]).toEqual([added.sort(), added]);
+
+    await tasks.run('limpet restart j2');
+    await host.until('grep -Ex "[0-9-]{10}" /var/lib/tasks/dates');
+    await tasks.run('systemctl stop tasks');
+    await expectLives('end two');
+    await host.refusal('pgrep -u tasks');
+    await tasks.run('limpet service uninstall');
   });
 });
 

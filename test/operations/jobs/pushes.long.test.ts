@@ -62,8 +62,8 @@ test('a job follows pushes and rollbacks, and ignores a push that fails', async 
   const push = await preparePushes(home);
   await push('one');
   const flags = ['--keep-old', '1h', '--kill-timeout', '30s', '--job', 'node worker.js'];
-  const app = join(home, 'current/app.mjs');
-  const cluster = await startCluster({ folder: home, app, nodes: 2, flags, env: { HOME: home } });
+  const through = (command: readonly string[]) => ['sh', '-c', 'cd current && exec "$@"', '-', ...command];
+  const cluster = await startCluster({ folder: home, app: 'app.mjs', through, nodes: 2, flags, env: { HOME: home } });
   const jobs = join(home, 'jobs');
   const lines = (): string[] => (existsSync(jobs) ? readFileSync(jobs, 'utf8').split('\n').slice(0, -1) : []);
   let seen = 0;

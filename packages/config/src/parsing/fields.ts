@@ -1,4 +1,4 @@
-import { didYouMean } from '@limpet/core';
+import { didYouMean, shellWord } from '@limpet/core';
 import { type DurationReader, onOff } from './option-readers.ts';
 import { formatDuration, formatSize } from './quantities.ts';
 import type {
@@ -105,7 +105,7 @@ export function explainBareTime(
 /** A value as one would write it; `-` where there is none. */
 export function formatValue({ placeholder }: OptionReader<unknown>, value: unknown): string {
   if (value === null) return '-';
-  if (Array.isArray(value)) return value.join(' ') || '-';
+  if (Array.isArray(value)) return (placeholder === '<line>' ? value.map(shellWord) : value).join(' ') || '-';
   if (typeof value !== 'number' || value === 0) return String(value);
   if (placeholder === '<time>') return formatDuration(value);
   return placeholder === '<size>' ? formatSize(value) : String(value);

@@ -1,3 +1,4 @@
+import { attempt } from '@limpet/core';
 import { ProcessGroup } from '@limpet/transport';
 import { readJson, replaceFile } from '../base/files.ts';
 import type { JobRecord, JobRun } from '../base/job-record.ts';
@@ -38,6 +39,13 @@ function isRecord(value: unknown): value is JobRecord {
 export function findGroup({ pid, startTime }: JobRun): ProcessGroup | null {
   const group = new ProcessGroup(pid);
   return [startTime, null].includes(startTimeOf(pid)) && group.pids.length > 0 ? group : null;
+}
+
+/** Call when they have been ended, because their pids will be used again. */
+export function forgetRuns(directory: RunDirectory): void {
+  const stored = readJobs(directory);
+  const jobs = stored.jobs.map((job) => ({ ...job, run: null }));
+  attempt(() => writeJobs(directory, { ...stored, jobs }, false), undefined);
 }
 
 /** The jobs that a dead supervisor has left running. */
