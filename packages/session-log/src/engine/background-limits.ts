@@ -20,6 +20,11 @@ export const urgentBytes = 2 * 1024 * 1024;
 export const urgentTurnMs = 8;
 /** `readBacklogShare` while the log is short of room. Requests then compact without a time limit, and the readers have to keep up. */
 export const urgentBacklogShare = 2;
+/**
+ * Syncs that block the event loop may take this many milliseconds in a row, and half of the time in the long run. A disk that is slower
+ * than that cannot keep up with the writes, and they must not hold up all other requests.
+ */
+export const blockingSyncMs = 1_000;
 /** With more logs of dead workers than this, and than there are members, they are freed without delay. */
 export const endedLogsMax = 4;
 /** A log whose sessions nobody has used for this many milliseconds is compacted until little is outdated. */

@@ -3,6 +3,7 @@ import { isRetiredLog } from '../files/log-set.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import {
   backOffShare,
+  blockingSyncMs,
   compactBacklogShare,
   compactBytes,
   compactSliceBytes,
@@ -59,6 +60,8 @@ export class Background {
   #reported: View | null = null;
   #takenOver: View | null = null;
   #logBytes = 0;
+  /** When the event loop will have been free for as long as syncs have blocked it. */
+  #restedAtMs = 0;
   /** The end of the last turn if it has left logs unread, else null. */
   #behindAtMs: number | null = null;
   /** Bytes of work by which compaction is behind the writes. */
@@ -93,17 +96,25 @@ export class Background {
     const { sessions, handedOver } = this.#parts;
     const [{ log }, source] = [this.#options, sessions.rewriteSource];
     try {
-      log.freeNow();
       if (!handedOver.isFresh)
         this.#urgently(
-          (bytes) => !hasRoom() && (log.maintenance.compact(bytes, source) || log.freeNow()),
+          (bytes) => !hasRoom() && (log.maintenance.compact(bytes, source) || this.#freeNow()),
           Number.POSITIVE_INFINITY,
         );
-      if (!hasRoom()) log.freeNow();
+      if (!hasRoom()) this.#freeNow();
     } catch (error) {
       this.#fail(error);
     }
     this.#turnWithin(turnSoonMs);
+  }
+
+  #freeNow(): boolean {
+    const { log, now } = this.#options;
+    const fromMs = now();
+    if (this.#restedAtMs - fromMs > blockingSyncMs) return false;
+    const isFreed = log.freeNow();
+    this.#restedAtMs = Math.max(this.#restedAtMs, fromMs) + 2 * (now() - fromMs);
+    return isFreed;
   }
 
   /** An error of the file system is reported and tried again; a broken invariant ends the process. */

@@ -160,3 +160,23 @@ test('a crowded log refuses no write that grows nothing, however slow the backgr
   }
   expect([...new Set(steps)]).toEqual(['sync', 'delete']);
 });
+
+test('refuses writes instead of blocking all the time for a disk that cannot keep up', () => {
+  const { worker, overwrite } = startCrowded();
+  const slow = vi.spyOn(fs, 'fsyncSync').mockImplementation(() => {
+    worker.nowMs += 1_000;
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    slow.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const sinceMs = worker.nowMs;
+  expect(() => {
+    for (let at = 0; at < 1_500; at += 1) overwrite(at);
+  }).toThrow('unwritable');
+  const blockedMs = worker.nowMs - sinceMs;
+  worker.nowMs += blockedMs;
+  overwrite(0);
+  expect(worker.nowMs - sinceMs).toBeGreaterThan(2 * blockedMs);
+});

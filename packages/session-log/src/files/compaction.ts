@@ -80,21 +80,26 @@ export class Compaction {
   /** The deletions that wait for the disk. */
   #waiting = 0;
 
-  /** `hasRoomFor`: whether so many bytes of copies fit without the reserve, which is only enough for one segment of each log. */
+  /** `hasRoomFor`: whether so many bytes of copies fit beside those that wait for the disk. */
   constructor(parts: CompactionParts, hasRoomFor: (bytes: number) => boolean) {
     this.#parts = parts;
     this.#hasRoomFor = hasRoomFor;
   }
 
-  /** The size of the segments that only wait for their deletion. */
+  /** Whether a rewritten segment is still there. */
+  get #hasRewritten(): boolean {
+    return (this.#parts.writer.oldest ?? Number.POSITIVE_INFINITY) <= this.#rewritten;
+  }
+
+  /** The size of the segments whose deletion waits for the disk. */
   get rewrittenBytes(): number {
-    return this.#parts.writer.bytesThrough(this.#rewritten);
+    return this.#waiting === 0 ? 0 : this.#parts.writer.bytesThrough(this.#rewritten);
   }
 
   /** Does about `bytesMax` of work, and returns true if more is ready. `rewrite` appends a whole session, or returns false. */
   step(bytesMax: number, isDue: () => boolean, rewrite: (key: Uint8Array) => boolean): boolean {
     // The last sync or deletion has failed.
-    if (this.#waiting === 0 && this.rewrittenBytes > 0) return this.#delete();
+    if (this.#waiting === 0 && this.#hasRewritten) return this.#delete();
     const scan = this.#scan ?? this.#begin(isDue);
     if (scan === null || !scan.step(bytesMax, rewrite)) return false;
     if (!scan.isDone) return true;
@@ -127,7 +132,7 @@ export class Compaction {
         freed();
       }
     });
-    return this.#waiting > 0 || this.rewrittenBytes === 0;
+    return this.#waiting > 0 || !this.#hasRewritten;
   }
 }
 

@@ -2,6 +2,7 @@ import {
   isCompactionDue,
   isCrowded,
   type LogUsage,
+  reserveShare,
   type SessionId,
   snapshot,
   type WorkingRecord,
@@ -22,6 +23,9 @@ export interface RewriteSource {
   /** Drops from a session that was read from the log what is no longer asked for. */
   readonly trim: (record: WorkingRecord) => void;
 }
+
+/** The share of the reserve that copies may take while they wait for the disk. The rest stays for sign-outs. */
+const reserveUsedShare = 3 / 4;
 
 const keepAll: RewriteSource = { cached: () => null, trim: () => {} };
 
@@ -65,9 +69,24 @@ export class LogMaintenance {
     const shared = { index, whenDurable, freed: () => room.measure() };
     const hasFreshNotes = (segment: number) => this.#notesIn.some((notes) => notes.has(segment));
     this.#parts = parts;
-    const hasRoomFor = (bytes: number) => room.has('change', bytes + parts.segmentBytes(room.usage));
+    const hasRoomFor = (bytes: number): boolean => {
+      const segmentBytes = parts.segmentBytes(room.usage);
+      const isInReserve = this.#compaction.rewrittenBytes + segmentBytes <= this.#reserveBytes;
+      return isInReserve || room.has('change', bytes + segmentBytes);
+    };
     this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes }, hasRoomFor);
     this.#reclamation = new Reclamation(shared);
+  }
+
+  /** This log's part of the reserve. Without it, the compaction of a full log would free only one segment for each sync. */
+  get #reserveBytes(): number {
+    return (reserveUsedShare * reserveShare * this.#parts.room.limitBytes) / this.#parts.logs.size;
+  }
+
+  /** The room that the next sync frees, as far as the reserve can lend it meanwhile. */
+  get freeingBytes(): number {
+    const { rewrittenBytes } = this.#compaction;
+    return rewrittenBytes === 0 ? 0 : Math.min(rewrittenBytes, this.#reserveBytes);
   }
 
   /** Tells compaction of a note in this segment, which the other workers have yet to read. */

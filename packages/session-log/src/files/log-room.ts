@@ -9,6 +9,8 @@ export interface LogRoomOptions {
   readonly bytesMax: number;
   readonly sparePath: string | null;
   readonly liveBytes: () => number;
+  /** Bytes of files that only wait for a sync to be deleted. Writes may count on that room. */
+  readonly freeingBytes: () => number;
 }
 
 /** The logs leave the rest of their file system's room to others, and to files that are deleted and still open. */
@@ -76,7 +78,8 @@ export class LogRoom {
 
   /** Whether `bytes` may be appended that make the live sessions larger by `growth`. */
   has(priority: WritePriority, bytes: number, growth = 0): boolean {
-    const { usage } = this;
+    const freeing = this.#options.freeingBytes();
+    const usage = freeing === 0 ? this.usage : { ...this.usage, bytes: this.usage.bytes - freeing };
     const isLimited = priority === 'new' || priority === 'change';
     return hasFileRoom(usage, priority, bytes) && (!isLimited || excessBytes(usage, priority, growth) === 0);
   }
