@@ -446,6 +446,12 @@ export const errorTable = {
     status: null,
     text: 'under Node {version}, a response would leave before its session is stored, so Limpet does not run the app: use an earlier Node or a later Limpet, or remove a preload that changes how node:http writes',
   },
+  LIMPET_APP_AMBIGUOUS: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'the app has a server on loopback at port {local}, another at port {other}, and none on PORT, so Limpet cannot tell which one is the site: start it with --app-port {other} or --app-port {local}',
+  },
   LIMPET_APP_TLS: {
     fault: 'app',
     retryable: false,

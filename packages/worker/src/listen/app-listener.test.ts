@@ -90,6 +90,15 @@ test('gives the server of the public port the node’s socket at once, and repor
   expect(intercepted).toBe(1);
 });
 
+test('lets the app check that its port is free, with a server that it closes at once', async () => {
+  const listener = listenerFor(3000);
+  const probe = createByteServer().once('listening', () => probe.close());
+  await once(listen(listener, probe, 3000, '127.0.0.1'), 'close');
+  const server = listen(listener, named('app'), 3000);
+  await untilChosen();
+  expect(chosen).toEqual([server]);
+});
+
 test('moves a metrics server to loopback when the public port comes second', async () => {
   const listener = listenerFor(3000, 10_000);
   const metrics = listen(listener, named('metrics'), 9464, '0.0.0.0');

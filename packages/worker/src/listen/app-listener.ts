@@ -1,8 +1,8 @@
 import { type EventEmitter, errorMonitor } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Server as HttpServer } from 'node:http';
-import { type AddressInfo, isIPv4, isIPv6, type Server, type Socket } from 'node:net';
-import type { ServerSettings } from '@limpet/core';
+import type { AddressInfo, Server, Socket } from 'node:net';
+import { LimpetError, type ServerSettings } from '@limpet/core';
 import { readyCheckMark } from '@limpet/session';
 import {
   type ConnectionOrigin,
@@ -17,6 +17,7 @@ import { vitePattern } from '../process/app-modules.ts';
 import { type AppSocketPath, beginServer, nativeListen, openServer, passConnection } from './app-socket.ts';
 import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
 import type { ListenRequest } from './listen-arguments.ts';
+import { presentAddress, requestedAddress } from './requested-address.ts';
 import { SiteChoice } from './site-choice.ts';
 
 type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
@@ -60,6 +61,8 @@ export interface AppListenerOptions {
   readonly closed?: () => void;
   /** Called when another server takes the place of a closed one that had served. */
   readonly replaced?: () => void;
+  /** Called if only `--app-port` can say which server is the site. The app must not serve on. */
+  readonly ambiguous?: (error: LimpetError) => void;
   /** Called when Vite opens a port of its own for hot reloading. */
   readonly hotReloads?: () => void;
   /** Logs a line about one of the app's ports. */
@@ -84,8 +87,8 @@ export class AppListener {
   /** A server stays intercepted when it is closed and reopened. */
   readonly #interceptors = new WeakMap<Server, InterceptedServer>();
   readonly #choice: SiteChoice;
-  /** The ports of all HTTP servers that have not been closed. */
-  readonly #ports = new Map<Server, number>();
+  /** The addresses of all HTTP servers that have not been closed. */
+  readonly #ports = new Map<Server, ExtraPortAddress>();
   #app: ServerCandidate | null = null;
   /** Pass the connections of the node's further sockets to `#app`. */
   #furtherSockets: Server[] = [];
@@ -113,7 +116,7 @@ export class AppListener {
       this.#move(server, asked);
       return;
     }
-    if (server instanceof HttpServer) this.#ports.set(server, asked.port);
+    if (server instanceof HttpServer) this.#addPort(server, asked);
     // A check for a free port, as by detect-port, opens a TCP server and reads the port from its address.
     else if (!first && this.#choice.isSite(asked.port))
       presentAddress(server, requestedAddress(asked.host, asked.port));
@@ -131,6 +134,21 @@ export class AppListener {
       this.#move(server, asked);
       this.#later(() => this.#reportWaiting(asked.port), this.#longWaitMs);
     } else this.#stand(server, asked);
+  }
+
+  #addPort(server: HttpServer, asked: RequestedPort): void {
+    this.#ports.set(server, asked);
+    // A server on PORT takes the place of an assumed site.
+    if (!this.#choice.isSite(asked.port)) this.#refuseAmbiguous(this.#app);
+  }
+
+  /** `site`: the server that gets the users' requests, or is about to. True if the app has been refused. */
+  #refuseAmbiguous(site: ServerCandidate | null): boolean {
+    const ports = this.#choice.findAmbiguous(site && { port: site.asked.port, host: site.host }, [
+      ...this.#ports.values(),
+    ]);
+    if (ports !== null) this.#options.ambiguous?.(new LimpetError('LIMPET_APP_AMBIGUOUS', ports));
+    return ports !== null;
   }
 
   /** Passes a connection to the site without admission, because the worker is no member yet. */
@@ -231,7 +249,7 @@ export class AppListener {
 
   /** Records the choice for later workers, and says so if it is an assumption. */
   #publishChoice({ asked: { port } }: ServerCandidate): void {
-    const others = [...new Set(this.#ports.values())].filter((other) => other !== port);
+    const others = [...new Set([...this.#ports.values()].map((one) => one.port))].filter((other) => other !== port);
     this.#choice.record(port, others);
     const fixed = others.filter((other) => other !== 0);
     if (this.#choice.isSite(port) || port === 0 || fixed.length === 0) return;
@@ -291,6 +309,7 @@ export class AppListener {
 
   #choose(candidate: ServerCandidate): void {
     const { appSocket, chosen } = this.#options;
+    if (this.#refuseAmbiguous(candidate)) return;
     const before = this.#app;
     this.#app = candidate;
     if (this.#closed !== null && this.#closed !== candidate.server) this.#options.replaced?.();
@@ -358,7 +377,10 @@ export class AppListener {
 
   #move(server: Server, asked: RequestedPort): void {
     this.#standAside(server);
-    server.once('listening', () => this.#reportMoved(asked.port, (server.address() as AddressInfo).port));
+    // Prepended, because an app that only checks the port closes the server in its own listener.
+    server.prependOnceListener('listening', () =>
+      this.#reportMoved(asked.port, (server.address() as AddressInfo).port),
+    );
     const { backlog, signal } = asked;
     const where = { port: 0, host: '127.0.0.1', ...(backlog && { backlog }), ...(signal && { signal }) };
     this.#claim(server, asked, (socket) => void server.emit('connection', socket));
@@ -395,23 +417,4 @@ export class AppListener {
     this.#app = null;
     this.#closeFurtherSockets();
   }
-}
-
-/** The address an app asked to listen on, as `server.address()` would have said it. */
-function requestedAddress(host: string | null, port: number): AddressInfo {
-  // Without a host Node listens on every address, IPv6 first. A host name is not resolved, since it can only mean this machine.
-  const address = host === null ? '::' : isAddress(host) ? host : '127.0.0.1';
-  return { address, family: address.includes(':') ? 'IPv6' : 'IPv4', port };
-}
-
-/** The first `isIPv6` call in a process takes about 10 ms, so it is skipped for hosts without a colon. */
-const isAddress = (host: string): boolean => isIPv4(host) || (host.includes(':') && isIPv6(host));
-
-/** Makes `server.address()` return the requested address, because frameworks print it and read the port from it. */
-function presentAddress(server: Server, asked: AddressInfo): void {
-  Object.defineProperty(server, 'address', {
-    configurable: true,
-    writable: true,
-    value: () => (server.listening ? { ...asked } : null),
-  });
 }

@@ -44,3 +44,34 @@ test.each(['', '{"site":', 'null', '{"site":"PORT"}'])('ignores a file that has 
   writeFileSync(file, text);
   expect(choice.roleOf(3000)).toBe('likely');
 });
+
+const admin = { port: 9000, host: '127.0.0.1' };
+const outside = { port: 3000, host: null };
+
+test.each([
+  ['a server on all addresses', admin, outside, true],
+  ['a server on one outside address', { port: 9000, host: 'localhost' }, { port: 3000, host: '10.0.0.5' }, true],
+  ['another on loopback', admin, { port: 3000, host: '::1' }, false],
+  ['a server on a free port', admin, { port: 0, host: null }, false],
+  ['itself on another address', admin, { port: 9000, host: '10.0.0.5' }, false],
+  ['any server, if it is on PORT', { port: 8080, host: '127.0.0.1' }, outside, false],
+  ['any server, if it takes outside connections', outside, admin, false],
+])('decides whether the first server may be taken for the site beside %s', (_, first, second, isAmbiguous) => {
+  expect(choose().choice.findAmbiguous(first, [first, second]) !== null).toBe(isAmbiguous);
+});
+
+test('keeps a server on loopback as the site if the run directory has served with both', () => {
+  const { choice } = choose();
+  choice.record(admin.port, [outside.port]);
+  expect(choice.findAmbiguous(admin, [admin, outside])).toBe(null);
+});
+
+test('lets later workers serve neither of two ambiguous servers, until the app listens on PORT', () => {
+  const { choice } = choose();
+  choice.findAmbiguous(admin, [admin, outside]);
+  expect([admin.port, outside.port, 8080].map((port) => choice.roleOf(port))).toEqual(['other', 'other', 'site']);
+  expect(choice.findAmbiguous(null, [admin])).toBe(null);
+  expect(choice.findAmbiguous(null, [admin, outside])).toEqual({ local: admin.port, other: outside.port });
+  choice.record(8080, []);
+  expect(choice.findAmbiguous(null, [admin, outside])).toBe(null);
+});

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { appMentions } from '../process/app-modules.ts';
+import type { ExtraPortAddress } from './extra-ports.ts';
 
 // Saved before `watchFileWrites` wraps them, so that these files do not count as the app's data.
 const { readFileSync, renameSync, writeFileSync } = fs;
@@ -7,11 +8,13 @@ const { readFileSync, renameSync, writeFileSync } = fs;
 /** `process.env.PORT`, `env['PORT']`, `const { PORT } = process.env` and `config.get('PORT')`, but not a constant with that name. */
 export const readsPort = /env\??\.PORT\b|[([]\s*['"`]PORT['"`]|\bPORT\b[^;}]{0,200}\}\s*=\s*(?:process\.)?env\b/;
 const otherPortsMax = 64;
+const loopback = /^(?:localhost|(?:::ffff:)?127\.[.0-9]+|::1)$/i;
 
 /** What workers of this run directory have seen. */
 interface KnownPorts {
-  readonly site: number | 'PORT';
-  /** The ports of the app's other HTTP servers. */
+  /** `ambiguous`: see `findAmbiguous`. */
+  readonly site: number | 'PORT' | 'ambiguous';
+  /** The ports of the app's other HTTP servers. For `ambiguous`, the one on loopback and the other one. */
   readonly others: readonly number[];
 }
 
@@ -46,7 +49,7 @@ export class SiteChoice {
   /** For messages: the port on which the site is expected. */
   get expected(): string {
     const site = this.#options.appPort ?? this.#read()?.site ?? 'PORT';
-    return site === 'PORT' ? site : `port ${site}`;
+    return typeof site === 'number' ? `port ${site}` : 'PORT';
   }
 
   isSite(port: number): boolean {
@@ -57,7 +60,32 @@ export class SiteChoice {
     if (this.isSite(port)) return false;
     if (this.#options.appPort != null) return true;
     const known = this.#read();
-    return port !== 0 && known?.site === 'PORT' && known.others.includes(port);
+    return port !== 0 && typeof known?.site === 'string' && known.others.includes(port);
+  }
+
+  /**
+   * A server that the app keeps on loopback may be its site or its admin page, which must not become public. So it is not assumed to be the
+   * site if another server takes outside connections, unless this run directory has served with both. Returns the two ports, or null.
+   * They are recorded, so that the next worker does not serve the first until the second opens. `open`: all HTTP servers.
+   */
+  findAmbiguous(
+    site: ExtraPortAddress | null,
+    open: readonly ExtraPortAddress[],
+  ): { readonly local: number; readonly other: number } | null {
+    if (this.#options.appPort != null || (site !== null && (this.isSite(site.port) || !isLocal(site)))) return null;
+    const known = this.#read();
+    if (site === null) {
+      const [local = 0, other = 0] = known?.site === 'ambiguous' ? known.others : [];
+      return local > 0 && [local, other].every((port) => open.some((one) => one.port === port))
+        ? { local, other }
+        : null;
+    }
+    const served = known?.site === site.port ? known.others : [];
+    const other = open.find((one) => !isLocal(one) && ![0, site.port, ...served].includes(one.port))?.port;
+    if (other === undefined) return null;
+    // A choice that has served beside other servers stays recorded, for a rollback.
+    if (served.length === 0) this.#write({ site: 'ambiguous', others: [site.port, other] });
+    return { local: site.port, other };
   }
 
   roleOf(port: number): ServerRole {
@@ -73,13 +101,18 @@ export class SiteChoice {
 
   /** Lets later workers make the same choice, in whatever order their servers open. */
   record(sitePort: number, otherPorts: readonly number[]): void {
-    const { file, publicPort, appPort } = this.#options;
-    if (file === undefined || appPort != null) return;
-    const [site, known] = [sitePort === publicPort ? 'PORT' : sitePort, this.#read()];
+    const { publicPort, appPort } = this.#options;
+    if (appPort != null) return;
+    const [site, known] = [sitePort === publicPort ? ('PORT' as const) : sitePort, this.#read()];
     if (known === null && otherPorts.length === 0 && (site === 'PORT' || !this.#readsPort)) return;
     const all = new Set([...(known?.site === site ? known.others : []), ...otherPorts]);
-    const text = JSON.stringify({ site, others: [...all].slice(-otherPortsMax) });
-    if (text === JSON.stringify(known)) return;
+    this.#write({ site, others: [...all].slice(-otherPortsMax) });
+  }
+
+  #write(known: KnownPorts): void {
+    const { file } = this.#options;
+    const text = JSON.stringify(known);
+    if (file === undefined || text === JSON.stringify(this.#read())) return;
     try {
       writeFileSync(`${file}.${process.pid}`, text, { mode: 0o600 });
       renameSync(`${file}.${process.pid}`, file);
@@ -91,11 +124,15 @@ export class SiteChoice {
   #read(): KnownPorts | null {
     try {
       const { site, others } = JSON.parse(readFileSync(this.#options.file ?? '', 'utf8'));
-      return (site === 'PORT' || Number.isInteger(site)) && Array.isArray(others) ? { site, others } : null;
+      return (site === 'PORT' || site === 'ambiguous' || Number.isInteger(site)) && Array.isArray(others)
+        ? { site, others }
+        : null;
     } catch {
       return null;
     }
   }
 }
+
+const isLocal = ({ host }: ExtraPortAddress): boolean => loopback.test(host ?? '');
 
 export const appReadsPort = (): boolean => appMentions(readsPort);
