@@ -75,6 +75,19 @@ describe('limpet stop', () => {
   });
 });
 
+test.each(['SIGINT', 'SIGTERM'] as const)(
+  'an app that listens for both signals gets the %s that has stopped the cluster',
+  async (signal) => {
+    const folder = temporaryFolder();
+    const listening = `for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(require('node:fs').appendFileSync('got', signal)));
+    require('node:http').createServer().listen(process.env.PORT);`;
+    writeFileSync(join(folder, 'app.cjs'), listening);
+    const cluster = await startCluster({ app: 'app.cjs', folder, nodes: 1 });
+    cluster.supervisor.kill(signal);
+    expect([await cluster.ended(), readFileSync(join(folder, 'got'), 'utf8')]).toEqual([0, signal]);
+  },
+);
+
 describe('a signal to all processes', () => {
   /** The app's cleanup takes a moment, and its preload exits at once, as a tracing agent does. */
   const cleaningApp = (method: string, signal: string) => `import { appendFileSync, existsSync } from 'node:fs';

@@ -25,6 +25,8 @@ export class ProcessEnvironment {
   readonly pace = new Pace();
   /** A program may read the status at any moment, and cannot wait for reports. */
   isStatusLive = false;
+  /** The cluster stops because of Ctrl-C. */
+  isInterrupted = false;
   readonly watch = new DeathWatch(this.pace);
   readonly outputs = new OutputFollower(this.pace);
 

@@ -124,7 +124,7 @@ export async function runCluster(
     else if (action.kind !== 'ignore') {
       if (action.kind === 'end') code = 130;
       else if (rareSignals.includes(action.signal)) warn(`the supervisor got ${action.signal}, so the cluster stops`);
-      stopping.abort();
+      stopping.abort(action.kind === 'drain' ? action.signal : undefined);
       if (action.kind === 'end') forced.abort();
       void (action.kind === 'end' ? cluster?.abort() : cluster?.stop());
     }
