@@ -164,6 +164,23 @@ test.each([1, 2])(
   },
 );
 
+test('a restart during the trial of an upgrade is no fault of the app', async () => {
+  const folder = temporaryFolder();
+  const [app, slow] = [join(folder, 'app.mjs'), join(folder, 'slow')];
+  const waiting = `import { existsSync } from 'node:fs';
+    while (existsSync('slow')) await new Promise((resolve) => setTimeout(resolve, 20));
+    await import(${JSON.stringify(counterApp)});`;
+  writeFileSync(app, waiting);
+  const options = { app, nodes: 1, folder };
+  const first = await startCluster(options);
+  writeFileSync(slow, '');
+  const second = await beginUpgrade(first, options);
+  await reach(second, 'trial');
+  await askCluster(second.runDir, 'restart', {});
+  rmSync(slow);
+  expect((await reach(second, 'done')).upgrade?.failure).toBeUndefined();
+});
+
 test('the command names a stop and a start for a cluster that is no service, and the supervisor refuses during a canary', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const { code, stderr } = await runLimpet(['upgrade', '--run-dir', cluster.runDir]);

@@ -44,6 +44,18 @@ async function tryCode(code: string, prepare: (folder: string) => void = () => {
 
 describe('a trial', () => {
   test.each([
+    'const server = net.createServer().listen(4000); assert.equal(server.address().port, 4000); assert(server.listening);',
+    "const server = net.createServer().listen(4000, 'localhost', () => assert.equal(server.address().port, 4000));",
+    'assert(net.createServer().listen(0).address().port > 0);',
+    "assert.equal(net.createServer().listen('app.sock').address(), 'app.sock');",
+    'const probe = net.createServer().listen(4000, () => probe.close(() => probe.listen(4000)));',
+  ])('gives the app the address that it has asked for: %s', async (code) => {
+    expect(await tryCode(`const [net, assert] = [require('node:net'), require('node:assert')]; ${code}`)).toBe(
+      'listened',
+    );
+  });
+
+  test.each([
     "fs.writeFileSync('data.new', '[]'); fs.renameSync('data.new', 'data.json');",
     "fs.appendFileSync('log', 'x'); fs.createWriteStream('data.json').write('x');",
     "fs.writeSync(fs.openSync('data.json', 'w'), 'x'); fs.fchmodSync(fs.openSync('app.pid', 'wx'), 0);",

@@ -2,6 +2,8 @@ import childProcess from 'node:child_process';
 import { Socket as DatagramSocket } from 'node:dgram';
 import { Server, Socket } from 'node:net';
 import threads from 'node:worker_threads';
+import { readListenArguments } from '../listen/listen-arguments.ts';
+import { requestedAddress } from '../listen/requested-address.ts';
 import { wrap } from '../process/file-calls.ts';
 import { onModuleLoaded } from '../process/loaded-modules.ts';
 import { endTrial } from './end-trial.ts';
@@ -12,6 +14,8 @@ import { isLoaderCache, isLoaderHelper } from './loaders.ts';
 type Callable = (...args: unknown[]) => unknown;
 
 const openedDatabase = 'opened a database';
+/** What an app that listens on port 0 is told. */
+const somePort = 49_152;
 
 /** No connection is made and none is accepted. The code that follows in the same turn still runs, as it loads the rest of most apps. */
 export function guardSockets(): void {
@@ -28,6 +32,15 @@ export function guardSockets(): void {
     // The app's listeners for `listening` belong to its start, and may ask for the address.
     this.once('listening', () => endSoon('listened'));
     this.maxConnections = -1;
+    // Without a host, Node knows the address at once. An app may also compare it with the one that it has asked for.
+    const asked = readListenArguments(args);
+    const address =
+      asked.kind === 'port' ? requestedAddress(asked.host, asked.port || somePort) : (Object(args[0]).path ?? args[0]);
+    Object.defineProperties(this, {
+      address: { configurable: true, writable: true, value: () => address },
+      listening: { configurable: true, value: true },
+    });
+    this.once('close', () => Reflect.deleteProperty(this, 'listening'));
     return Reflect.apply(listen, this, [0, '127.0.0.1', callback]);
   } as Server['listen'];
   for (const name of ['bind', 'connect', 'send', 'addMembership', 'addSourceSpecificMembership'])

@@ -1,9 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failureTime, type NodeId, servesAlone, verdicts } from '@limpet/core';
-import { type Audience, badCommand, because, ownReason, type Reason } from '../../base/events.ts';
+import { failureTime, verdicts } from '@limpet/core';
+import { type Audience, badCommand, ownReason, type Reason } from '../../base/events.ts';
 import { reasonOf } from '../../base/files.ts';
 import type { RunningChild } from '../../processes/running-child.ts';
-import { runTrial } from '../../processes/trial.ts';
 import { operationTickMs } from '../../rules/operations/machine.ts';
 import { describeRuntime, ownRuntime } from '../../run-directory/process-table.ts';
 import { type ClusterContext, isEnding, refuseDuringStop, type UpgradeState } from '../context.ts';
@@ -25,6 +24,8 @@ const pinsMs = failureTime(3_000);
 const repairCheckMs = 250;
 /** An app could print the line about cut requests too. */
 const warningsMax = 100;
+
+type EnterStep = (step: UpgradeState['step'], message: string) => void;
 
 /** What the operator has to finish before an upgrade, or null. A version that is only kept for open pages is no obstacle. */
 export function findUnfinished(
@@ -74,7 +75,7 @@ export function beginUpgrade(cluster: ClusterContext): void {
   const to = describeRuntime(ownRuntime);
   const inherited = cluster.inheritance?.orphans.living.flatMap(({ runtime }) => runtime ?? []) ?? [];
   const from = inherited.map(describeRuntime).find((one) => one !== to) ?? to;
-  const enter = (step: UpgradeState['step'], message: string): void => {
+  const enter: EnterStep = (step, message) => {
     cluster.upgrade = { from, to, step, warnings: cluster.upgrade?.warnings ?? [] };
     reportOperation(cluster, null, 'upgrade', `upgrade: ${message}`);
   };
@@ -104,10 +105,7 @@ function whenRepaired(cluster: ClusterContext, old: readonly RunningChild[], fin
 }
 
 /** Resolves when the last old process has ended, or with the reason why the upgrade stops. */
-async function replaceAll(
-  cluster: ClusterContext,
-  enter: (step: UpgradeState['step'], message: string) => void,
-): Promise<Reason | null> {
+async function replaceAll(cluster: ClusterContext, enter: EnterStep): Promise<Reason | null> {
   const { balancers, control, options } = cluster;
   // A balancer sends its pins at a supervisor's welcome, so they are all here when it has answered.
   await Promise.all(control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe' }, pinsMs)));
@@ -129,18 +127,9 @@ async function replaceAll(
   const cut = describeCut(cluster);
   if (cut !== null) warn(cluster, ownReason(cut));
   if (options.app === null || isStopping(cluster)) return null;
-
-  const serving = cluster.state.ring.filter((node) => cluster.desired.main.nodes.includes(node));
-  const only = serving.find((node) => servesAlone(node, serving));
-  if (only !== undefined && !options.asIs && findOwnUnfinished(cluster) === null) {
-    enter('trial', `${only} is the only node that serves, so the app has to start in a trial first`);
-    const failure = await tryApp(cluster, only);
-    if (failure !== null) return failure;
-  }
   const unfinished = findOwnUnfinished(cluster);
   if (unfinished !== null) return ownReason(unfinished);
-  enter('workers', 'the nodes restart one at a time');
-  return await replaceWorkers(cluster);
+  return await replaceWorkers(cluster, enter);
 }
 
 /** A node keeps its release, but an app may have been edited in place. */
@@ -151,32 +140,19 @@ async function warnOfEdits(cluster: ClusterContext): Promise<void> {
   warn(cluster, { text: `${file} ${effect}`, open: `the app's code ${effect}` });
 }
 
-/** The only worker ends before the next one starts, so an app that does not start would take the site down. */
-async function tryApp(
-  { operations, environment, desired, port }: ClusterContext,
-  node: NodeId,
-): Promise<Reason | null> {
-  const trial = new AbortController();
-  operations.trial = trial;
-  const result = await runTrial(environment, { version: desired.main, node, publicPort: port.number }, trial.signal);
-  // Ends what the trial has left.
-  trial.abort();
-  if (!('failure' in result)) return null;
-  const { text, open } = because('the app does not start in a trial', result.failure);
-  const remedy = `. ${node} was not stopped. If the fault is only in the trial, finish with limpet restart --no-trial`;
-  return { text: text + remedy, open: open + remedy };
-}
-
-async function replaceWorkers(cluster: ClusterContext): Promise<Reason | null> {
+async function replaceWorkers(cluster: ClusterContext, enter: EnterStep): Promise<Reason | null> {
   const old = cluster.workers.processes;
   cluster.workers.onCut = (node, text) => {
     if (cluster.upgrade?.step === 'workers')
       warn(cluster, { text: `${node}: ${text}`, open: `${node} has cut requests (--drain-time)` });
   };
   // The link may point to a release that a rollback has withdrawn.
-  await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, {}));
+  await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, { needsTrial: true }));
   const verdict = verdicts.restart(null);
   const findFailure = (audience: Audience): string | null => verdict.failure(describeCluster(cluster, audience));
+  if (cluster.state.trialOwner !== null) enter('trial', 'the restart of the only node begins with a trial');
+  await until(cluster, () => cluster.state.trialOwner === null);
+  if (findFailure('text') === null) enter('workers', 'the nodes restart one at a time');
   const isDone = (): boolean =>
     old.every(({ dead }) => dead) && !cluster.jobs.isStopping && verdict.isDone(describeCluster(cluster, 'text'));
   await until(cluster, () => findFailure('text') !== null || isDone());

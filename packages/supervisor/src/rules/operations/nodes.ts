@@ -71,6 +71,8 @@ export class WorkerState {
   leaving = false;
   /** Replaces `--drain-time` for the restart that it waits for. */
   drainMs: number | null = null;
+  /** When a restart first asked for it. */
+  restartSinceMs: number | null = null;
   /** If it is the only one, the restart that it waits for begins with a trial. */
   needsTrial = false;
   /** Since when that restart waits, because no node responds. */

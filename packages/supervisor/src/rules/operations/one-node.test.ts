@@ -54,12 +54,24 @@ describe('a restart of the only node', () => {
   });
 
   test('kills a worker that --watch has told to end when it has been blocked for the kill timeout', () => {
-    const { state, step } = start(1);
+    const { machine, state, step } = start(1);
     const worker = state.slotOf('n1').worker ?? expect.unreachable();
     step({ ...restart, needsTrial: false, drainMs: 100 });
     step({ kind: 'term-reserved', worker, drainMs: 100, term: 2 });
-    expect(step({ kind: 'tick' })).toContainEqual({ kind: 'kill-if-hung', worker, afterMs: times.ownEndMs });
+    const effects = machine.step({ kind: 'tick' }, times.ownEndMs, facts);
+    expect(effects).toContainEqual({ kind: 'kill-if-hung', worker, afterMs: times.ownEndMs });
   });
+
+  test.each([1, 2])(
+    'gives a busy worker of %i the kill timeout, counted from the change that --watch has seen',
+    (nodes) => {
+      const { machine } = start(nodes);
+      const busy = { ...facts, isEveryNodeSuspect: () => true };
+      const killsAt = (nowMs: number) => kindsOf(machine.step({ kind: 'tick' }, nowMs, busy)).length;
+      expect(kindsOf(machine.step({ ...restart, needsTrial: false, drainMs: 100 }, 60_000, busy))).toEqual([]);
+      expect([times.ownEndMs - 1, times.ownEndMs].map((ms) => killsAt(60_000 + ms))).toEqual([0, nodes]);
+    },
+  );
 
   test('gives a busy worker the drain time, counted from the restart', () => {
     const { machine } = start(1);

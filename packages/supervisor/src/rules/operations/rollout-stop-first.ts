@@ -7,7 +7,6 @@ import type { TrialResult } from './events.ts';
 import { settlePins } from './kept-versions.ts';
 import { dismissWorker, publishPlacement, stopOnlyNode } from './members.ts';
 import { failsToStart, type NodeSlot } from './nodes.ts';
-import { endRestartTrial } from './restarts.ts';
 import {
   askJudge,
   beginRollout,
@@ -30,6 +29,7 @@ import {
   stepStopFirst,
   type WorkerPhase,
 } from './stop-first.ts';
+import { beginTrial, endTrial, explainFailedTrial } from './trials.ts';
 
 // A rollout of the kind `stop-first` ends the only worker before it starts the next one. Its stages are in stop-first.ts.
 
@@ -70,9 +70,7 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
   switch (effect.kind) {
     case 'try': {
       const [node = nodeIdAt(1)] = nextNodes(step, 1);
-      endRestartTrial(step);
-      if (!state.isTrying) step.effects.push({ kind: 'try', version: to, node });
-      state.isTrying = true;
+      beginTrial(step, 'deploy', to, node);
       return;
     }
     case 'stop':
@@ -97,8 +95,7 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
       return;
     }
     case 'back': {
-      if (state.isTrying) step.effects.push({ kind: 'end-trial' });
-      state.isTrying = false;
+      endTrial(step, 'deploy');
       state.crashes = 0;
       recordRecall(step, from, to, effect.why);
       reportRecall(step, from.name, effect.why, to.name);
@@ -149,17 +146,14 @@ function findStartFailure(slot: NodeSlot): Reason | null {
 
 export function onTrialEnd(step: OperationStep, result: TrialResult): void {
   const { rollout } = step.desired.now;
-  if (!step.state.isTrying || rollout?.kind !== 'stop-first') return;
-  step.state.isTrying = false;
+  if (rollout?.kind !== 'stop-first') return;
   const { from, to } = rollout;
   if ('reached' in result) {
     step.state.trialReport = `${to} has run in a trial until it ${result.reached}`;
     reportVersion(step, step.state.trialReport);
   }
-  const remedy = 'If the fault is only in the trial, deploy anyway with --no-trial';
-  const explain = (why: string): string => `it does not start in a trial: ${why}. ${from} was not stopped. ${remedy}`;
   const failure =
-    'failure' in result ? { text: explain(result.failure.text), open: explain(result.failure.open) } : null;
+    'failure' in result ? explainFailedTrial(result.failure, 'it', from, 'deploy anyway with --no-trial') : null;
   applyEvent(step, rollout, { kind: 'trial-ended', failure });
   advanceStopFirst(step);
 }
