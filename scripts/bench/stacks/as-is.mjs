@@ -9,16 +9,21 @@ import { nginxArguments, nginxFile, startServer } from '../../../packages/limpet
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { cpuOf, percentile, printTable, residentMb, startCluster } from '../cluster.mjs';
 
-const app = fileURLToPath(new URL('relay-app.mjs', import.meta.url));
-const rounds = Number(process.env.ROUNDS ?? 7);
-const [clients, requests, fileMib] = [16, 4_000, 1_024];
+const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));
+const pageEnv = { APP: 'page', PAGE_KB: '10', SESSIONS: 'memory' };
+const rounds = Number(process.env.ROUNDS ?? 5);
+const [clients, requests, fileMib] = [16, 2_000, 256];
 const mebibyte = Buffer.alloc(2 ** 20, 'a');
 
 const familyOf = (pid) => [pid, ...childrenOf(pid).flatMap(familyOf)];
 
 /** nginx keeps its connections to the app, and streams bodies as Limpet does. */
-async function startNginx() {
-  const server = await startServer('env', (port) => [`PORT=${port}`, process.execPath, app]);
+async function startNginx(app) {
+  const server = await startServer('env', (port) => [
+    ...Object.entries({ ...pageEnv, PORT: port }).map((pair) => pair.join('=')),
+    process.execPath,
+    app,
+  ]);
   const nginx = await startServer('nginx', (port, folder) => {
     const upstreams = `upstream nodes { server 127.0.0.1:${server.port}; keepalive 64; keepalive_requests 1000000000; }`;
     const streams = 'client_max_body_size 0; proxy_request_buffering off; proxy_max_temp_file_size 0;';
@@ -32,7 +37,7 @@ async function startNginx() {
 
 async function startLimpet(what, flags) {
   const { url, pid, status, stop } = await startCluster(
-    { LIMPET_ADOPT_SESSIONS: 'off' },
+    { ...pageEnv, LIMPET_ADOPT_SESSIONS: 'off' },
     ['--nodes', '1', ...flags],
     null,
     what,
@@ -41,12 +46,14 @@ async function startLimpet(what, flags) {
 }
 
 /** Resolves with the length of the response's body. */
-async function send({ url, agent }, path, options = {}, body = undefined) {
-  const sent = request(url + path, { agent, ...options });
+async function send({ url, agent, cookies }, path, options = {}, body = undefined) {
+  const headers = { cookie: [...cookies.values()].join('; '), ...options.headers };
+  const sent = request(url + path, { agent, ...options, headers });
   if (body instanceof Readable) body.pipe(sent);
   else sent.end(body);
   const [response] = await once(sent, 'response');
   if (response.statusCode !== 200) throw new Error(`${path} got ${response.statusCode}`);
+  for (const line of response.headers['set-cookie'] ?? []) cookies.set(line.split('=')[0], line.split(';')[0]);
   let bytes = 0;
   await once(
     response.on('data', ({ length }) => (bytes += length)),
@@ -64,12 +71,21 @@ const click = (options, body) => (side) =>
 
 const form = { method: 'POST', headers: { 'content-type': 'application/x-www-form-urlencoded' } };
 const upload = { method: 'PUT', headers: { 'content-length': fileMib * mebibyte.length } };
-const cases = {
-  'a page of 10 KB': click({}),
-  'a form, with that page': click(form, 'article=7&count=1'),
-  'a download of 1 GiB': (side) => send(side, `/file/${fileMib}`),
-  'an upload of 1 GiB': (side) => send(side, '/file', upload, Readable.from(Array(fileMib).fill(mebibyte))),
-};
+const casesByApp = [
+  [
+    fileAt('../session-app.mjs'),
+    { 'a page of 10 KB, from SQLite and a session': click({}), 'a POST to that page': click(form, 'article=7') },
+  ],
+  [
+    fileAt('relay-app.mjs'),
+    {
+      'a page of 10 KB that takes hardly any work': click({}),
+      [`a download of ${fileMib} MiB`]: (side) => send(side, `/file/${fileMib}`),
+      [`an upload of ${fileMib} MiB`]: (side) =>
+        send(side, '/file', upload, Readable.from(Array(fileMib).fill(mebibyte))),
+    },
+  ],
+];
 
 async function measure(side, run) {
   const pids = side.roots.flatMap(familyOf);
@@ -86,17 +102,24 @@ const range = (values, digits) =>
   `${percentile(values, 0.5).toFixed(digits)} (${Math.min(...values).toFixed(digits)}–${Math.max(...values).toFixed(digits)})`;
 
 export async function benchAsIs() {
+  for (const [app, cases] of casesByApp) await compare(app, cases);
+}
+
+async function compare(app, cases) {
   const sides = {
-    nginx: await startNginx(),
+    nginx: await startNginx(app),
     '--as-is': await startLimpet(`"${process.execPath}" "${app}"`, ['--as-is']),
     loaded: await startLimpet(app, []),
   };
   try {
-    for (const side of Object.values(sides)) side.agent = new Agent({ keepAlive: true });
+    for (const side of Object.values(sides))
+      Object.assign(side, { agent: new Agent({ keepAlive: true }), cookies: new Map() });
+    // The app's session begins.
+    for (const side of Object.values(sides)) await send(side, '/', form, '');
     for (const [title, run] of Object.entries(cases)) {
       const results = Object.fromEntries(Object.keys(sides).map((name) => [name, []]));
       // The first rounds warm the code up.
-      for (let round = title.includes('GiB') ? -1 : -4; round < rounds; round += 1)
+      for (let round = title.includes('MiB') ? -1 : -6; round < rounds; round += 1)
         for (const [name, side] of Object.entries(sides)) {
           const result = await measure(side, run);
           if (round >= 0) results[name].push(result);

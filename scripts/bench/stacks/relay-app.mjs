@@ -1,4 +1,4 @@
-// An Express app without sessions: a page of 10 KB, a form, and a large download and upload.
+// An Express app without sessions: a page of 10 KB, and a large download and upload.
 import { Readable } from 'node:stream';
 import express from 'express';
 
@@ -8,8 +8,7 @@ const render = () =>
   rows.map(({ name, cents }) => `<tr><td>${name}</td><td>${(cents / 100).toFixed(2)} EUR</td></tr>`).join('\n');
 const mebibyte = Buffer.alloc(2 ** 20, 'a');
 
-app.get('/', (_, res) => res.send(render()));
-app.post('/', express.urlencoded(), (_, res) => res.send(render()));
+app.all('/', (_, res) => res.send(render()));
 app.get('/file/:mib', (req, res) => {
   res.set('Content-Length', String(req.params.mib * mebibyte.length));
   Readable.from(Array(Number(req.params.mib)).fill(mebibyte)).pipe(res);
