@@ -196,7 +196,7 @@ replayable:
 - A JSON file names the schema under the key \`"$schema"\`. It may have comments and trailing commas.
 - A \`.mjs\` file exports the settings as its default export.
 - A file that contains a password must have mode 0600.
-- This file and each \`--env-file\` may have 1 MiB, and one variable 128 KiB.
+- This file and each \`--env-file\` may have 1 MiB, and one variable 128 KiB. Values are UTF-8, and nested at most 32 deep. An \`--env-file\` may have 1,000 blank lines in a row.
 - You may also write a key as \`admin-port\` or \`admin_port\`.
 
 After you have changed the file, \`limpet reload\` [applies it to the running cluster](production.md#change-the-configuration).
