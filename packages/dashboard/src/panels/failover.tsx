@@ -37,8 +37,7 @@ function Quiet({ status, kill }: { status: Status; kill: (node: string) => void 
 function describeProtection(status: Status): string {
   if (status.appSessions === null) {
     const next = isSingle(status) ? 'Limpet starts it again' : 'other nodes serve its users';
-    const sessions = status.isAsIs ? "Limpet keeps none of this app's sessions" : 'The app has shown no sessions yet';
-    return `${sessions}. If a node dies, ${next}.`;
+    return `The app has shown no sessions yet. If a node dies, ${next}.`;
   }
   const elsewhere = describeOwnSessions(status);
   if (elsewhere !== null) return `${elsewhere}.`;

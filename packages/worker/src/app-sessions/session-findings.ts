@@ -73,6 +73,11 @@ export class SessionFindings {
     this.#add(limpetKey, { keptIn: 'limpet', warning: null });
   }
 
+  /** The app is a command, of whose sessions Limpet knows nothing. The start has said so. */
+  relayed(): void {
+    this.#add(limpetKey, { keptIn: 'unknown', warning: null });
+  }
+
   get isImported(): boolean {
     return this.#found.get(limpetKey)?.keptIn === 'limpet';
   }
