@@ -41,6 +41,26 @@ describe('the node of a command', () => {
     expect(cluster.output()).toContain('the command still ran 0.5 s after SIGINT');
   });
 
+  test('cuts a request that outlasts its drain, so that the server can close and save', async () => {
+    const flags = ['--drain-time', '200ms', '--kill-timeout', '1h'];
+    const { cluster, ask, notes } = await startAsIs('node server.cjs', { flags });
+    const cut = ask('/wait', { method: 'POST' });
+    await waitUntil(() => notes().includes('waits POST'), { what: 'the request' });
+    await operate(cluster, 'restart');
+    expect([(await cut).status, notes().slice(-3)]).toEqual([502, ['SIGTERM', 'saved', 'started']]);
+  });
+
+  test('serves on through the takeover of a new supervisor, which then ends all of it', async () => {
+    const { cluster, see, living, notes } = await startAsIs('node server.cjs');
+    const { pid } = await see();
+    cluster.supervisor.kill('SIGKILL');
+    await cluster.ended();
+    const next = await startAsIs('node server.cjs', { folder: cluster.folder });
+    expect((await next.see()).pid).toBe(pid);
+    await operate(next.cluster, 'kill', 'n1');
+    expect([isRunning(pid), living().length, notes()]).toEqual([false, 2, ['started', 'started']]);
+  });
+
   test('leaves nothing behind if it is killed while there is no supervisor', async () => {
     const { cluster, living } = await startAsIs('sleep 600 | node server.cjs');
     const [{ pid = 0 } = {}] = (await cluster.status()).nodes;

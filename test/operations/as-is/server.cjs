@@ -34,10 +34,11 @@ if (cluster.isPrimary) {
     process.on(signal, () => {
       note(signal);
       if (process.env.IS_STUBBORN) return;
-      setTimeout(() => {
+      const save = () => {
         note('saved');
         process.exit();
-      }, 300);
+      };
+      server.close(() => setTimeout(save, 300));
     });
   new (require(process.env.WS).WebSocketServer)({ server }).on('connection', (socket) =>
     socket.on('message', (data) => socket.send(`echo ${data}`)),

@@ -26,7 +26,7 @@ export class RunningCommand {
   /** It has been asked to end, so the end of its shell is not yet its own. */
   #isEnding = false;
 
-  /** `onEnd`: called when the command takes no more requests. */
+  /** `onEnd`: called when it has ended unasked. */
   constructor(line: string, port: number, worker: RelayWorker, onEnd: () => void) {
     this.#worker = worker;
     this.#onEnd = onEnd;
@@ -44,10 +44,6 @@ export class RunningCommand {
     shell.once('exit', (code, signal) => this.#onExit(code ?? 1, signal ?? signalOf(code ?? 0)));
     // The supervisor does that too, if there is one.
     process.on('exit', () => worker.group.signal('SIGKILL'));
-    worker.onPlannedEnd((signal, limitMs) => {
-      onEnd();
-      return this.#end(signal, limitMs);
-    });
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void this.#onSignal(signal));
   }
 
@@ -67,12 +63,13 @@ export class RunningCommand {
   async #onSignal(signal: NodeJS.Signals): Promise<void> {
     if (this.#isEnding) return;
     const { killSignal, ownEndMs } = this.#worker.settings;
-    await this.#end(killSignal, this.#isReady ? ownEndMs : Number.POSITIVE_INFINITY);
+    await this.end(killSignal, this.#isReady ? ownEndMs : Number.POSITIVE_INFINITY);
     this.#onEnd();
     this.#worker.die(1, signal);
   }
 
-  async #end(signal: KillSignal, limitMs: number): Promise<void> {
+  /** Resolves when all of its processes have gone. What is left after `limitMs` is killed. */
+  async end(signal: KillSignal, limitMs: number): Promise<void> {
     const { group } = this.#worker;
     if (!this.#isEnding) group.askToEnd(signal);
     this.#isEnding = true;

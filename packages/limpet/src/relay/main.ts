@@ -22,6 +22,12 @@ async function serve(line: string): Promise<void> {
   const server = createServer((req, res) => relay.request(req, res));
   server.on('upgrade', (req, socket, head) => relay.upgrade(req, socket as Socket, head));
   const command = new RunningCommand(line, port.number, worker, () => relay.close());
+  worker.onPlannedEnd((signal, limitMs) => {
+    relay.close();
+    // A request that has outlasted the drain would keep a server from ending, and from saving afterwards.
+    server.closeAllConnections();
+    return command.end(signal, limitMs);
+  });
   await port.untilOpen();
   command.markReady();
   server.listen(Number(process.env.PORT));

@@ -48,7 +48,12 @@ export function stepMembership(step: OperationStep, event: MembershipEvent): rea
       case 'drained': {
         const worker = state.findSlot(effect.node)?.worker;
         if (worker?.incarnation !== effect.incarnation || worker.leaving) break;
-        report(step, effect.node, 'drained', `${effect.node} has handed its sessions over`);
+        report(
+          step,
+          effect.node,
+          'drained',
+          `${effect.node} has handed its ${step.options.asIs ? 'users' : 'sessions'} over`,
+        );
         dismissWorker(step, worker, worker.drainMs ?? step.options.drainMs);
         break;
       }
