@@ -1,9 +1,10 @@
 // The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both serve browsers
 // as in site/page.mjs, with four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when
 // the click was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, PAGE_KB, USERS, SHARES, RATE and SIDES
-// change what is measured.
+// change what is measured. PLAIN=1 serves small responses over plain HTTP, with Limpet's defaults. PROFILE=1 shows each cluster's first seconds.
 import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
+import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
@@ -12,31 +13,34 @@ import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';
 import { siteFlags, sitePeer } from './site/sides.mjs';
 import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
+const isPlain = process.env.PLAIN === '1';
 const nodes = Number(process.env.NODES ?? 4);
 const sessions = Number(process.env.USERS ?? 1_000);
 const kills = Number(process.env.KILLS ?? 11);
 /** The loads, as shares of what Limpet can serve in that round. All sides get the same rate, and one click in four is a POST that writes. */
 const shares = (process.env.SHARES ?? '0.55').split(',').map(Number);
 /** Each cluster serves full load and then the measured load for these times before the kill, so that its code is compiled. */
-const [warmMs, leadMs] = [7_000, 4_000];
+const [warmMs, leadMs] = isPlain ? [4_000, 2_500] : [7_000, 4_000];
 /** After the warm-up, full load goes on for this time, to measure the capacity. */
-const capacityMs = 4_000;
+const capacityMs = isPlain ? 1_500 : 4_000;
 /** A cluster is watched until its node has all its users back, and at least this long: nginx sends nothing to a failed process for 10 s. */
 const watchMs = 13_000;
 /** WATCH=<seconds> ends the watch early, for a quicker run that leaves out the rest of the node's return. */
 const cutMs = process.env.WATCH ? 1_000 * Number(process.env.WATCH) : null;
 /** So many users click in turn, until their visits are over. */
 const visitsAtOnce = 100;
-const page = { APP: 'page', PAGE_KB: process.env.PAGE_KB ?? '95' };
+const page = isPlain ? {} : { APP: 'page', PAGE_KB: process.env.PAGE_KB ?? '95' };
 /** The death is over after this time. Later clicks are delayed by the return. */
 const deathMs = 500;
 /** The workers' CPU time for a click is compared over this time before and after the kill. */
 const costMs = 2_000;
+/** A profile has steps of this length, and begins two steps before the kill. */
+const [stepMs, profiledSteps] = [150, 12];
 /** A user notices a click that takes longer than this. */
 const slowMs = 100;
 
 /** One node adopts the app's sessions only if it is told to. */
-const flags = [...siteFlags, '--adopt-sessions', 'on'];
+const flags = [...(isPlain ? [] : siteFlags), '--adopt-sessions', 'on'];
 
 async function startOwn(build) {
   const cluster = await startLimpet({ ...page, SESSIONS: 'memory' }, { build, nodes, flags });
@@ -49,12 +53,12 @@ async function startOwn(build) {
     process.kill(cluster.workers[at], 'SIGKILL');
     return until((status) => status.settled && status.nodes.every(({ health }) => health === 'alive'));
   };
-  return { url: cluster.url, workers: cluster.workers, kill, stop: cluster.stop };
+  return { ...cluster, kill };
 }
 
 /** A killed process is started again at once, as by pm2. */
 async function startKillablePeer() {
-  const peer = await startPeer(sitePeer, { env: page, nodes, tls: true });
+  const peer = await startPeer({ ...sitePeer, isSite: !isPlain }, { env: page, nodes, tls: !isPlain });
   const kill = async (at) => {
     const app = peer.backends[at];
     await stopProcess(app.child, 'SIGKILL');
@@ -74,6 +78,7 @@ async function signIn({ url }, agent) {
     }
   };
   await Promise.all(Array.from({ length: 16 }, signInMore));
+  if (isPlain) return users;
   const groups = Array.from({ length: Math.floor(users.length / visitsAtOnce) }, () => users.splice(0, visitsAtOnce));
   return groups.flatMap((group) => Array(requestsPerVisit).fill(group).flat());
 }
@@ -94,7 +99,7 @@ async function measureCapacity({ url, users, agent }, forMs) {
 
 /** Calls `measure` with a fresh cluster whose users have signed in and clicked for a while. */
 async function withFresh(start, measure) {
-  const side = { ...(await start()), agent: new BrowserAgent() };
+  const side = { ...(await start()), agent: isPlain ? new Agent({ keepAlive: true }) : new BrowserAgent() };
   try {
     const signedIn = { ...side, users: await signIn(side, side.agent) };
     await measureCapacity(signedIn, warmMs);
@@ -113,12 +118,38 @@ async function watchCpu(pids) {
   return { fromMs, toMs: performance.now(), us: spentUs() - beforeUs };
 }
 
+/** Resolves with the CPU time of each group of processes in each `stepMs`, and the connections of the proxy after it. */
+async function profile(groups) {
+  const read = () => Object.values(groups).map((pids) => pids.reduce((sum, pid) => sum + cpuOf(pid), 0) / 1_000);
+  const steps = [];
+  for (let before = read(); steps.length < profiledSteps; ) {
+    const fromMs = performance.now();
+    await sleep(stepMs);
+    const after = read();
+    const cpu = Object.keys(groups).map((name, at) => [name, Math.round(after[at] - before[at])]);
+    steps.push({ fromMs, toMs: performance.now(), cpu, files: countOpenFiles(groups.proxy) });
+    before = after;
+  }
+  return steps;
+}
+
+function printProfile(steps, took, killedAt) {
+  for (const { fromMs, toMs, cpu, files } of steps) {
+    const slowest = took.reduce((max, { due, ms }) => (due >= fromMs && due < toMs ? Math.max(max, ms) : max), 0);
+    const served = took.filter(({ due, ms }) => due + ms >= fromMs && due + ms < toMs).length;
+    const figures = [['at', fromMs - killedAt], ['for', toMs - fromMs], ['slowest', slowest], ['served', served], ...cpu, ['files', files]];
+    console.error(figures.map(([name, value]) => `${name} ${String(Math.round(value)).padStart(4)}`).join('  '));
+  }
+}
+
 /** The slowest clicks before and after `act`, the clicks that failed, and the time until it was over. */
-async function measureAround({ url, users, agent, capacity, workers }, rate, act, survivors) {
+async function measureAround({ url, users, agent, capacity, workers, front, others }, rate, act, survivors) {
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent);
   await sleep(leadMs - costMs);
   const cpuBefore = await watchCpu(workers);
+  const profiled = process.env.PROFILE ? profile({ client: [process.pid], proxy: front, survivors, others }) : null;
+  if (profiled !== null) await sleep(2 * stepMs);
   const filesBefore = countOpenFiles(survivors);
   const beganAt = performance.now();
   const cpu = watchCpu(survivors);
@@ -131,6 +162,7 @@ async function measureAround({ url, users, agent, capacity, workers }, rate, act
   ]);
   isOver = true;
   const { took, failed } = await load;
+  if (profiled !== null) printProfile(await profiled, took, beganAt);
   const slowest = (fromMs, toMs) =>
     took.reduce((max, { due, ms }) => (due >= beganAt + fromMs && due < beganAt + toMs ? Math.max(max, ms) : max), 0);
   const [death, later] = [slowest(-100, deathMs), slowest(deathMs, Number.POSITIVE_INFINITY)];
@@ -158,14 +190,18 @@ export async function benchAfterKill() {
   const starts = [...limpets, ['peer', startKillablePeer]].filter(([name]) => isSelected(name));
   for (const share of RATE ? [null] : shares) {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
+    let capacity = null;
     for (let round = 0; round < kills; round += 1) {
-      // The machine's speed drifts, so the first side of each round sets that round's rate.
+      // The machine's speed drifts, so each round takes its rate from the latest capacity of the first side.
       let rate = RATE ? Number(RATE) : null;
-      const measure = (side) => {
-        rate ??= share * side.capacity;
+      const measure = (side, at) => {
+        if (at === 0) capacity = side.capacity;
+        rate ??= share * capacity;
         return measureAround(side, rate, () => side.kill(round % nodes), side.workers.toSpliced(round % nodes, 1));
       };
-      for (const [at, [, start]] of starts.entries()) results[at].rounds.push(await withFresh(start, measure));
+      // The order is reversed in every other round.
+      for (const [at, [, start]] of round % 2 === 0 ? starts.entries() : [...starts.entries()].reverse())
+        results[at].rounds.push(await withFresh(start, (side) => measure(side, at)));
       const figures = results.map(({ name, rounds }) => `${name} ${ms(rounds[round].slowest)}`);
       console.error(`round ${round + 1} of ${kills}: ${figures.join(', ')}`);
     }
