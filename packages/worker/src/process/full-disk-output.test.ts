@@ -15,8 +15,10 @@ const program = `
   console.error('by the console');
   pino(pino.destination({ fd: 1, sync: true })).info('by a logger at once');
   const later = pino.destination({ fd: 1, sync: false });
+  // Without a minimum length, flush does not wait for the write.
+  const drained = new Promise((done) => later.once('drain', done));
   pino(later).info('by a logger later');
-  await new Promise((done) => later.flush(done));
+  await drained;
   const count = await new Promise((done) => write(1, Buffer.from('12345\\n'), 1, 5, (error, written) => done(error ?? written)));
   const { bytesWritten } = await promisify(write)(1, Buffer.from('678\\n'));
   process.exitCode = count + bytesWritten + writeSync(1, 'K\\u00e4\\n');`;
