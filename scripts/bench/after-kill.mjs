@@ -137,7 +137,14 @@ function printProfile(steps, took, killedAt) {
   for (const { fromMs, toMs, cpu, files } of steps) {
     const slowest = took.reduce((max, { due, ms }) => (due >= fromMs && due < toMs ? Math.max(max, ms) : max), 0);
     const served = took.filter(({ due, ms }) => due + ms >= fromMs && due + ms < toMs).length;
-    const figures = [['at', fromMs - killedAt], ['for', toMs - fromMs], ['slowest', slowest], ['served', served], ...cpu, ['files', files]];
+    const figures = [
+      ['at', fromMs - killedAt],
+      ['for', toMs - fromMs],
+      ['slowest', slowest],
+      ['served', served],
+      ...cpu,
+      ['files', files],
+    ];
     console.error(figures.map(([name, value]) => `${name} ${String(Math.round(value)).padStart(4)}`).join('  '));
   }
 }

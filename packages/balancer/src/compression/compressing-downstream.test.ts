@@ -9,7 +9,7 @@ import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
 import { assetBytesMax, assetsBytesMax, batchBytesMax, draftsBytesMax, popularAssetUses } from '../limits/limits.ts';
-import { CompressingDownstream } from './compressing-downstream.ts';
+import { AssetDownstream } from './asset-downstream.ts';
 import { KnownAssets } from './known-assets.ts';
 
 /** A client that keeps what it gets. */
@@ -56,10 +56,10 @@ class RecordingClient implements Downstream {
   }
 }
 
-function relay(accepted: string, length: number | null = null): [CompressingDownstream, RecordingClient] {
+function relay(accepted: string, length: number | null = null): [AssetDownstream, RecordingClient] {
   const client = new RecordingClient();
   const request = { method: 'GET', lines: HeaderLines.ofList(['Accept-Encoding', accepted]) } as RequestHead;
-  const down = new CompressingDownstream(client, request);
+  const down = new AssetDownstream(client, request);
   const framing = length === null ? ['Transfer-Encoding', 'chunked'] : ['Content-Length', String(length)];
   down.relay(readResponseHead('GET', 200, 'OK', ['Content-Type', 'text/html', ...framing]));
   return [down, client];
@@ -201,7 +201,7 @@ class Site {
   begin(length: number, { path = '/app.js', accepted = 'gzip, br', status = 200, lines = scriptLines } = {}) {
     const client = new RecordingClient();
     const request = { method: 'GET', path, lines: HeaderLines.ofList(['Accept-Encoding', accepted]) } as RequestHead;
-    const down = new CompressingDownstream(client, request, this.#assets);
+    const down = new AssetDownstream(client, request, this.#assets);
     down.relay(readResponseHead('GET', status, 'OK', [...lines, 'Content-Length', String(length)]));
     return { down, client };
   }
@@ -243,7 +243,7 @@ const writeAndWait = (down: Downstream, piece: Buffer): Promise<void> =>
     if (down.write(piece)) drained();
   });
 
-const end = (down: CompressingDownstream): Promise<void> =>
+const end = (down: AssetDownstream): Promise<void> =>
   new Promise((sent) => {
     down.end();
     down.close(sent);

@@ -16,8 +16,8 @@ import {
 } from '../http/request-head.ts';
 import { streamWindowBytes } from '../limits/limits.ts';
 import type { ReportedLimit } from '../log/log.ts';
+import type { ConnectionCache } from '../proxy/connection-cache.ts';
 import type { IncomingRequest, RequestTurn } from '../proxy/handle-request.ts';
-import type { ConnectionCache } from '../proxy/request.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 

@@ -1,8 +1,8 @@
 import { createRank, formatSessionId, nodeIdAt, sipKey } from '@limpet/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../testing/harness.ts';
-import { ConnectionCache } from '../proxy/request.ts';
 import { planRoutes } from '../rules/route.ts';
+import { ConnectionCache } from './connection-cache.ts';
 
 const key = sipKey(new Uint8Array(16).fill(1));
 const idAt = (place: number) =>
