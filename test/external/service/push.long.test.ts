@@ -169,17 +169,24 @@ process.on('SIGTERM', () => {
 
 describe('Django with --as-is', () => {
   const app = appAt(host, '/srv/polls', 8190);
+  /** Its first page responds as load.mjs expects. */
   const site = (version: string): string => `from django.core.wsgi import get_wsgi_application
 from django.conf import settings
 from django.http import HttpResponse
 from django.urls import path
 settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=['*'], SECRET_KEY='for tests only')
-urlpatterns = [path('', lambda request: HttpResponse('${version}'))]
+def visit(request):
+    is_get = request.method == 'GET'
+    visits = int(request.COOKIES.get('visits', 0)) + is_get
+    response = HttpResponse('visit %d\\n' % visits if is_get else 'Cannot POST /')
+    response.set_cookie('visits', visits)
+    return response
+urlpatterns = [path('', visit), path('version', lambda request: HttpResponse('${version}'))]
 application = get_wsgi_application()
 `;
   const pushSite = (version: string): Promise<string> => {
     host.write('/srv/polls.py', site(version));
-    return app.push('cp /srv/polls.py .\ngit rm -qf --ignore-unmatch app.mjs || rm app.mjs', 'main', '', '1s');
+    return app.push('cp /srv/polls.py .\nrm -f app.mjs', 'main', '', '1s');
   };
   const gunicorns = (): Promise<string> => host.run("grep -lsa 'polls:applicatio[n]' /proc/[0-9]*/cmdline || true");
 
@@ -188,18 +195,18 @@ application = get_wsgi_application()
     await app.create();
     host.write('/srv/polls/polls.py', site('one'));
     const start = "--as-is 'gunicorn -b 127.0.0.1:$PORT polls:application' --preset django --nodes 2";
-    const test = "--test 'curl -fsS $BASE_URL/ | grep -v broken'";
+    const test = "--test 'curl -fsS $BASE_URL/version | grep -v broken'";
     await app.run(`npx limpet service install ${start} --port 8190 --admin-port 8191 --git ${test}`);
-    expect(await app.get('/')).toBe('one');
+    expect(await app.get('/version')).toBe('one');
     await host.underLoad('http://127.0.0.1:8190/', async () => {
       expect(await pushSite('two')).toContain('serves all users');
       expect(await pushSite('broken')).toContain('the test has failed');
       expect(await pushSite('three')).toContain('serves all users');
-      expect(await app.get('/')).toBe('three');
+      expect(await app.get('/version')).toBe('three');
       await app.run('limpet rollback --previous');
       await host.run('systemctl restart polls');
     });
-    expect(await app.get('/')).toBe('two');
+    expect(await app.get('/version')).toBe('two');
     expect(await gunicorns()).not.toBe('');
     await host.run('systemctl stop polls');
     expect(await gunicorns()).toBe('');
