@@ -123,7 +123,13 @@ export const otherParts: Readonly<Record<string, Part>> = {
     about: 'the simulator detects each broken rule',
     command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants/seeds.json --report $OUT/mutants.md',
   },
-  backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin', 'gunicorn']),
+  backends: project('backends', 'Tomcat, Jetty, PHP and Django', [
+    'tomcat',
+    'jetty',
+    'php',
+    'django-admin',
+    'gunicorn',
+  ]),
   browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
   careful: {
     about: 'the retries in the careful lane',
