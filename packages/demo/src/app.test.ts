@@ -207,6 +207,35 @@ test('accepts names with joiners, but none that is invisible or has a control ch
     expect((await browser().ask('POST', '/sign-in', { account })).text).toContain('no control character');
 });
 
+test.each(['\u200b', '\u3164', '\u2800 \u00ad', 'pay\u202eeve', 'a\u2067b'])('refuses the payee %j', async (payee) => {
+  const { ask } = browser();
+  await ask('POST', '/sign-in', { account: 'ann' });
+  const { status, text } = await ask('POST', '/transfer', { key: 'k', payee, amount: '1' });
+  expect([status, text]).toEqual([400, expect.stringContaining('with a visible one and no control character')]);
+});
+
+test('writes the amounts of a refusal in the chosen format, and names the time zone of days', async () => {
+  const { ask } = browser();
+  await ask('POST', '/sign-in', { account: 'ann' });
+  await ask('POST', '/preferences', { amounts: 'comma' });
+  const refusalOf = async (amount: string) => (await ask('POST', '/transfer', { key: 'k', payee: 'Bob', amount })).text;
+  expect(await refusalOf('x')).toMatch(/like 12,50 .*placeholder="12,50"/s);
+  expect(await refusalOf('0')).toContain('from 0,01 to 1.000.000,00');
+  expect((await ask('GET', '/transactions')).text).toContain('Day (UTC)');
+});
+
+test('goes on warning of a lost change, on pages and in polls, until the next sign-in', async () => {
+  const { ask, json, jar } = browser();
+  await ask('POST', '/sign-in', { account: 'ann' });
+  jar.set('demo-pages', '1');
+  for (const _ of [1, 2]) {
+    expect((await ask('GET', '/balance')).text).toContain('has lost changes');
+    expect((await json('GET', '/api/me')).data).toMatchObject({ moved: expect.stringContaining('has lost changes') });
+  }
+  await ask('POST', '/sign-in', { account: 'ann' });
+  expect((await ask('GET', '/balance')).text).not.toContain('has lost changes');
+});
+
 test("leads back to a button's page, but never to another site", async () => {
   const { ask } = await signedIn('harbour');
   const targetOf = async (path: string, body: object) => (await ask('POST', path, body)).headers.get('location') ?? '';

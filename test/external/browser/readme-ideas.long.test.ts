@@ -163,11 +163,14 @@ test('bloat: the session grows, is named with its attribute, is whole after a re
   await expectText(page, '[role=alert]', /would exceed 1 MiB.*nothing was added.*Shrink it.*Your session is whole/s);
   expect((await page.reload())?.status()).toBe(200);
   await expectTidy(page, 'bloat-page');
+  const refusedAt = page.url();
   await page.goto(cluster.url);
   await expectText(page, '[data-size]', /^7\d\d\.\d KiB$/);
   await press(page, 'Shrink it');
   await expectText(page, '[data-size]', /^1\.\d KiB$/);
   expect(await textOf(page, '.who')).toBe('ann');
+  await page.goto(refusedAt);
+  expect(await page.getByRole('alert').count()).toBe(0);
 });
 
 test('canary: new visitors get either version, one browser can see both, and a promotion ends it', async () => {

@@ -13,7 +13,9 @@ test('formats cents with groups and two decimals', () => {
 });
 
 test('parses only a positive amount with at most two decimals', () => {
-  expect(['12', '12.5', ' 12,50 ', '1000000'].map(parseCents)).toEqual([1_200, 1_250, 1_250, 100_000_000]);
+  expect(['12', '12.5', ' 12,50 ', '1000000'].map((text) => parseCents(text))).toEqual([
+    1_200, 1_250, 1_250, 100_000_000,
+  ]);
   for (const text of ['', '0', '-1', '0.234', '1e3', '1000000.01', 'NaN', '12.', '1,23,4', '1,234,50'])
     expect(parseCents(text), text).toMatch(/^an amount .* is needed/);
 });

@@ -11,18 +11,20 @@ export function formatCents(cents: number, style: AmountStyle = 'point'): string
 
 const centsMax = 100_000_000;
 
-/** Reads `12`, `12.5`, `12,50`, and what `formatCents` prints in either style. Returns the cents, or why the amount is refused. */
-export function parseCents(typed: string): number | string {
+/** Reads `12`, `12.5`, `12,50`, and what `formatCents` prints in either style. Returns the cents, or why the amount is refused, in `style`. */
+export function parseCents(typed: string, style: AmountStyle = 'point'): number | string {
   const text = typed.trim();
   if (/^[1-9]\d{0,2}[.,]\d{3}$/.test(text))
     return `${text} could have thousands or decimals, so write ${text.replace(/[.,]/, '')} or use two decimals`;
   const match =
     /^(\d+|[1-9]\d{0,2}(?:,\d{3})+)(?:\.(\d{1,2}))?$/.exec(text) ??
     /^(\d+|[1-9]\d{0,2}(?:\.\d{3})+)(?:,(\d{1,2}))?$/.exec(text);
-  if (match === null) return 'an amount like 12.50 is needed, with two decimals at most';
+  if (match === null) return `an amount like ${formatCents(1_250, style)} is needed, with two decimals at most`;
   const [, whole = '', decimals = ''] = match;
   const cents = Number(whole.replace(/[.,]/g, '') + decimals.padEnd(2, '0'));
-  return cents > 0 && cents <= centsMax ? cents : `an amount from 0.01 to ${formatCents(centsMax)} is needed`;
+  return cents > 0 && cents <= centsMax
+    ? cents
+    : `an amount from ${formatCents(1, style)} to ${formatCents(centsMax, style)} is needed`;
 }
 
 /** One transfer made in this session. */

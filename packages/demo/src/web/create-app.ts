@@ -12,9 +12,9 @@ import { type Ledger, openLedger } from '../bank/ledger.ts';
 import { apiRoutes, counterRoutes } from './api-routes.ts';
 import { killRoutes } from './kill-routes.ts';
 import { openPage } from './layout.ts';
-import { pageRoutes } from './page-routes.ts';
+import { pageRoutes, refuseOtherAccount } from './page-routes.ts';
 import { failurePage } from './pages.ts';
-import { startClock } from './response-meta.ts';
+import { keepCookieInPoll, startClock } from './response-meta.ts';
 
 const contentPolicy = [
   "default-src 'none'",
@@ -97,8 +97,9 @@ export function createApp(ledger: Ledger = openLedger()): Express {
   app.use(refuseOtherOrigins);
   const limit = bodyKiBMax * 1024;
   app.use(express.json({ limit }), express.urlencoded({ extended: false, limit }));
-  app.use(session());
+  app.use(keepCookieInPoll, session());
   app.use('/api', counterRoutes(), apiRoutes(ledger));
+  app.post('/kill', refuseOtherAccount('Not killed'));
   app.use(killRoutes(), pageRoutes(ledger));
   app.use(notFound, failed);
   return app;

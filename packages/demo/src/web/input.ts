@@ -19,14 +19,23 @@ export function field(req: Request, name: string): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value).trim() : '';
 }
 
-export const accountRule = `name of 1 to ${accountMax} characters is needed, with a visible one and no control character`;
+const nameRule = (lengthMax: number): string =>
+  `of 1 to ${lengthMax} characters is needed, with a visible one and no control character`;
 
-/** The account name in the body, or null if it breaks `accountRule`. Joiners are part of many scripts and emojis. */
-export function readAccount(req: Request): string | null {
-  const account = field(req, 'account');
-  const isReadable = /[^\p{Cf}\s]/u.test(account) && !/[\p{Cc}\p{Cs}]/u.test(account);
-  return isReadable && account.length <= accountMax ? account : null;
+export const accountRule = `name ${nameRule(accountMax)}`;
+
+/** U+2800 is the blank of Braille. */
+const visible = /[^\p{Cf}\p{Default_Ignorable_Code_Point}\s\u2800]/u;
+/** The ranges change the direction of the text after them. Joiners are allowed, because they are part of many scripts and emojis. */
+const control = /[\p{Cc}\p{Cs}\u202a-\u202e\u2066-\u2069]/u;
+
+/** The name in this field of the body, or null if it breaks `nameRule`. */
+function readName(req: Request, name: string, lengthMax: number): string | null {
+  const text = field(req, name);
+  return visible.test(text) && !control.test(text) && text.length <= lengthMax ? text : null;
 }
+
+export const readAccount = (req: Request): string | null => readName(req, 'account', accountMax);
 
 const keyPattern = /^[\x21-\x7e]{1,64}$/;
 
@@ -37,11 +46,11 @@ export function readTransfer(
   | { readonly kind: 'request'; readonly request: TransferRequest }
   | { readonly kind: 'refused'; readonly status: 400; readonly why: string } {
   const key = req.get('idempotency-key') ?? field(req, 'key');
-  const payee = field(req, 'payee');
-  const cents = parseCents(field(req, 'amount'));
+  const payee = readName(req, 'payee', payeeMax);
+  const cents = parseCents(field(req, 'amount'), sessionOf(req).preferences?.amounts);
   const refused = (why: string) => ({ kind: 'refused', status: 400, why }) as const;
   if (!keyPattern.test(key)) return refused('an Idempotency-Key of 1 to 64 visible characters is needed');
-  if (payee.length === 0 || payee.length > payeeMax) return refused(`a payee of 1 to ${payeeMax} characters is needed`);
+  if (payee === null) return refused(`a payee ${nameRule(payeeMax)}`);
   if (typeof cents === 'string') return refused(cents);
   return { kind: 'request', request: { key, payee, cents } };
 }

@@ -7,11 +7,12 @@ import { sessionOf } from './state.ts';
  */
 const cookieName = 'demo-pages';
 
-/** Counts one more page, in the session and in the browser. */
+/** Counts one more page, in the session and in the browser. A browser that is ahead stays so, or the next page would hide the loss. */
 export function countPage(req: Request, res: Response): void {
   const session = sessionOf(req);
   session.pages = (session.pages ?? 0) + 1;
-  res.cookie(cookieName, String(session.pages), { httpOnly: true, sameSite: 'lax' });
+  const inBrowser = Math.max(session.pages, (readCount(req) ?? 0) + 1);
+  res.cookie(cookieName, String(inBrowser), { httpOnly: true, sameSite: 'lax' });
 }
 
 /** Call at a sign-in, because the new session counts from 0. */

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type Request, type RequestHandler, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory, type TransferHistory } from '../bank/transfer.ts';
-import { addBallast } from './ballast.ts';
+import { addBallast, ballastStepBytes } from './ballast.ts';
 import { clusterSettings, currentStore } from './cluster-settings.ts';
 import { accountRule, field, readAccount, readPreferences, transfer } from './input.ts';
 import { dashboardUrl, mayKill } from './kill-routes.ts';
@@ -25,31 +25,42 @@ import { defaultPreferences, endSession, type Preferences, sessionOf, startSessi
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
+/** A step of ballast takes less than this beyond its own length. */
+const encodingBytes = 1024;
+
 function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
   const limitBytes = 'full' in req.query ? clusterSettings()?.sessionBytes : undefined;
+  const meta = responseMetaOf(req, res, source);
+  // The address stays in the browser's history after the session has shrunk.
+  const isFull = limitBytes !== undefined && (meta.bytes ?? 0) + ballastStepBytes + encodingBytes > limitBytes;
   const facts = {
-    ...responseMetaOf(req, res, source),
+    ...meta,
     mayKill: mayKill(req),
     dashboardUrl: dashboardUrl(req),
     store: currentStore(),
-    refusal: limitBytes === undefined ? null : { limitBytes, state: describePageCount(req) },
+    refusal: isFull ? { limitBytes, state: describePageCount(req) } : null,
   };
   countPage(req, res);
   return facts;
 }
 
-/** Refuses a form whose user has signed out since it was opened, or has signed in as someone else. `undone` says what has not happened. */
-const requireSameAccount =
+/** Refuses a form whose user has signed in as someone else since it was opened. `undone` says what has not happened. */
+export const refuseOtherAccount =
   (undone: string): RequestHandler =>
   (req, res, next) => {
     const { account } = sessionOf(req);
     const opener = field(req, 'account');
-    if (account === undefined) res.status(403).send(openPage('Sign in', signInPage(`${undone}: you are signed out.`)));
-    else if (opener === '' || opener === account) next();
-    else {
-      const cause = `The form was opened as ${opener}, and you are now signed in as ${account}.`;
-      res.status(409).send(openPage(undone, failurePage(undone, cause)));
-    }
+    if (account === undefined || opener === '' || opener === account) return next();
+    const cause = `The form was opened as ${opener}, and you are now signed in as ${account}.`;
+    res.status(409).send(openPage(undone, failurePage(undone, cause)));
+  };
+
+/** Also refuses a form whose user has signed out. */
+const requireSameAccount =
+  (undone: string): RequestHandler =>
+  (req, res, next) => {
+    if (sessionOf(req).account !== undefined) refuseOtherAccount(undone)(req, res, next);
+    else res.status(403).send(openPage('Sign in', signInPage(`${undone}: you are signed out.`)));
   };
 
 export function pageRoutes(ledger: Ledger): Router {
@@ -85,7 +96,7 @@ export function pageRoutes(ledger: Ledger): Router {
     if (nodeName !== null) session.seen = { node: nodeName, at: Date.now() };
     res.redirect(303, '/overview');
   });
-  routes.post('/sign-out', async (req, res) => {
+  routes.post('/sign-out', refuseOtherAccount('Not signed out'), async (req, res) => {
     await endSession(req);
     res.redirect(303, '/');
   });

@@ -3,7 +3,7 @@ import { ledgerDelayMs } from '../bank/ledger.ts';
 import { ledgerLines } from '../bank/ledger-lines.ts';
 import type { Transfer, TransferHistory } from '../bank/transfer.ts';
 import { formatCents, transfersMax } from '../bank/transfer.ts';
-import { type Html, html, outcomeNote } from './layout.ts';
+import { accountField, type Html, html, outcomeNote } from './layout.ts';
 import type { Preferences } from './state.ts';
 
 export const accountMax = 40;
@@ -66,14 +66,11 @@ export function transactionsPage(summary: Summary, purse: TransferHistory, prefe
 the session lists only the latest ${transfersMax}. The balance includes all.</td></tr>`;
   const total = summary.entries + transfers.length + dropped;
   return html`<div class="card scroll"><table>
-<thead><tr><th scope="col">Day</th><th scope="col">To or from</th><th scope="col" class="category">Category</th><th scope="col" class="amount">Amount</th></tr></thead>
+<thead><tr><th scope="col">Day (UTC)</th><th scope="col">To or from</th><th scope="col" class="category">Category</th><th scope="col" class="amount">Amount</th></tr></thead>
 <tbody>${own}${dropped === 0 ? null : gap}${older}</tbody>
 </table></div>
 <p class="note">${own.length + older.length} of ${total.toLocaleString('en')} transactions, the latest first.</p>`;
 }
-
-/** Names the account for which a form was opened, because another tab may sign in as someone else meanwhile. */
-const accountField = (account: string): Html => html`<input type="hidden" name="account" value="${account}">`;
 
 export interface TransferForm {
   /** Idempotency key of the form, so that submitting it twice moves the money once. */
@@ -102,7 +99,7 @@ ${form.refused === null ? null : outcomeNote('problem', `Not sent: ${form.refuse
 <label for="payee">To</label>
 <input id="payee" name="payee" value="${form.refused?.payee ?? null}" required maxlength="${payeeMax}" autocomplete="off">
 <label for="amount">Amount</label>
-<input id="amount" name="amount" value="${form.refused?.amount ?? null}" required inputmode="decimal" placeholder="12.50" autocomplete="off">
+<input id="amount" name="amount" value="${form.refused?.amount ?? null}" required inputmode="decimal" placeholder="${formatCents(1_250, preferences.amounts)}" autocomplete="off">
 <button>Transfer</button>
 </form>
 <p class="note">The form carries an idempotency key: sending it twice moves the money once. The session keeps the latest

@@ -9,6 +9,7 @@ import {
   formatMove,
   isOver,
   locationOf,
+  type NodeChange,
   nodeName,
   type ShownLocation,
 } from './session-location.ts';
@@ -24,7 +25,7 @@ export interface ResponseMeta extends ShownLocation {
   readonly warm: boolean;
   /** `warm: 2 ms, from the session`. */
   readonly told: string;
-  /** `n2 died 3 s ago. Its buddy n4 serves you now. …`; null when nothing moved lately. */
+  /** `n2 died 3 s ago. Its buddy n4 serves you now. …`; null when nothing has moved lately, and nothing is lost. */
   readonly moved: string | null;
   readonly hasLostChanges: boolean;
   /** The node that the page offers to kill. With sealed cookies it is that of the last page, whichever node responds now. */
@@ -44,26 +45,43 @@ const formatMs = (ms: number): string => (ms < 1 ? ms.toFixed(1) : String(Math.r
 export function responseMetaOf(req: Request, res: Response, source: DataSource): ResponseMeta {
   const startedAt: unknown = res.locals.startedAt;
   const ms = typeof startedAt === 'number' ? performance.now() - startedAt : 0;
-  const { moved, seen } = sessionOf(req);
+  const { seen } = sessionOf(req);
+  const unsaved: NodeChange | undefined = res.locals.unsavedMove;
+  const moved = unsaved ?? sessionOf(req).moved;
   const store = currentStore();
   const now = Date.now();
   const warm = source === 'session';
+  const move = moved && !isOver(moved, now) ? formatMove(moved, now, store) : null;
   return {
     ...locationOf(req),
     ms: Math.round(ms * 10) / 10,
     source,
     warm,
     told: `${warm ? 'warm' : 'cold'}: ${formatMs(ms)} ms, from the ${source}`,
-    moved:
-      moved && !isOver(moved, now) ? `${formatMove(moved, now, store)} ${describePageCount(req) ?? ''}`.trim() : null,
+    moved: move !== null || hasLostChanges(req) ? `${move ?? ''} ${describePageCount(req) ?? ''}`.trim() : null,
     hasLostChanges: hasLostChanges(req),
-    nodeToKill: seen?.node ?? nodeName,
+    nodeToKill: unsaved === undefined ? (seen?.node ?? nodeName) : nodeName,
     cookieBytes: store.kind === 'sealed' ? cookieBytesOf(req) : null,
   };
 }
 
+/** The page asks this by itself, at any moment. A sealed cookie that it wrote could undo a transfer or a sign-out that overlaps it. */
+const isSealedPoll = (req: Request): boolean => req.originalUrl === '/api/me' && currentStore().kind === 'sealed';
+
+/** Keeps Limpet from renewing the sealed cookie in a poll. Use it before `session()`, so that it sees the head last. */
+export function keepCookieInPoll(req: Request, res: Response, next: NextFunction): void {
+  if (isSealedPoll(req)) {
+    const { writeHead } = res;
+    res.writeHead = (...head: unknown[]) => {
+      res.removeHeader('set-cookie');
+      return Reflect.apply(writeHead, res, head);
+    };
+  }
+  next();
+}
+
 /** Records in the session when the serving node has changed, and whether the previous one died. */
-export function recordMove(req: Request, _res: Response, next: NextFunction): void {
+export function recordMove(req: Request, res: Response, next: NextFunction): void {
   const session = sessionOf(req);
   if (nodeName !== null && session.account !== undefined) {
     const now = Date.now();
@@ -71,10 +89,13 @@ export function recordMove(req: Request, _res: Response, next: NextFunction): vo
     const isSealed = currentStore().kind === 'sealed';
     const earlier = isSealed ? null : (session.moved ?? null);
     const moved = seen && decideMove(seen, earlier, nodeName, now, diedAt(seen.node, now));
-    // Any node serves a sealed session, so only a death is news. A poll that rewrote the cookie could undo the change of a parallel page.
+    // Any node serves a sealed session, so only a death is news.
     const isNews = moved !== null && (!isSealed || moved.diedAt !== null);
-    if (isNews) session.moved = moved;
-    if (isNews || !seen || (moved && req.baseUrl !== '/api')) session.seen = { node: nodeName, at: now };
+    if (isSealedPoll(req)) res.locals.unsavedMove = isNews ? { ...moved, at: moved.diedAt } : undefined;
+    else {
+      if (isNews) session.moved = moved;
+      if (isNews || !seen || (moved && req.baseUrl !== '/api')) session.seen = { node: nodeName, at: now };
+    }
   }
   next();
 }
