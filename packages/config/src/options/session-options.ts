@@ -25,7 +25,7 @@ export const sessionLimitOptions = allTaking('restart', {
     reader: whole(1, 100_000_000),
     byDefault: String(sessionLimitsDefault.nodeSessions),
     means:
-      'Maximum number of sessions on one node. At the limit, Limpet first ends the sessions of crawlers, and then unused sessions of express-session and @fastify/session that have no maxAge. If there are none, a request that would create a session gets 503, and all other requests are served.',
+      'Maximum number of sessions on one node. At the limit, Limpet evicts sessions, or else refuses new ones with 503.',
     effect:
       "More sessions need a larger session log and more memory in every node. A node may exceed the limit when it takes over a dead node's sessions.",
   },
@@ -82,6 +82,6 @@ export const sessionLogOptions = {
     means:
       'How often Limpet syncs the session log to disk, in the background. If you set this option without --session-log, the session log is in the run directory.',
     effect:
-      'A power cut then loses the changes of about one interval, but no sign-out. With 0, Limpet never syncs. For a service, the default is 1s.',
+      'A power failure then loses about one interval of changes, but revives no destroyed session. With 0, Limpet never syncs. For a service, the default is 1s.',
   },
 } satisfies OptionTable;

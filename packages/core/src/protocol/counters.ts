@@ -96,7 +96,7 @@ export const workerMetrics = {
   replication: {
     name: 'limpet_replication_wait_seconds',
     help: 'Time that responses have waited until their change was stored.',
-    advice: 'With the session log, only a request whose session moves while it runs has to wait.',
+    advice: 'With the session log, they wait only while their session moves, or for the sync of a sign-out.',
     bounds: [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 1_000, 10_000],
   },
   refused: {
