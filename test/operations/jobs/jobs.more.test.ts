@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { OpenApiCoverage } from '../../support/openapi.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
 import { fetchAdmin } from '../../support/status.ts';
@@ -37,6 +38,8 @@ test('a worker and a scheduled job run once through a death, a takeover, a deplo
   expect(status).toContain('warning: the last run of j2 has failed (exit 3)');
   expect((await fetchAdmin(cluster.adminUrl, '/metrics')).body).toContain('limpet_job_failing{process="j2"} 1');
   expect((await fetchAdmin(cluster.adminUrl, '/api/status')).body).not.toContain('job.cjs');
+  const api = new OpenApiCoverage(new URL('../../../docs/openapi.json', import.meta.url));
+  expect(api.checkValue('/components/schemas/Status', await cluster.status())).toBeNull();
 
   site.release('two');
   await operate(cluster, 'deploy', '--over', '0s');
