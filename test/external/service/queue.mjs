@@ -27,6 +27,5 @@ if (process.argv[2] === 'work') {
   for (; !existsSync('/run/filled'); await sleep(100)) added.push((await queue.add('mail', {})).id);
   while ((await queue.getCompletedCount()) < added.length) await sleep(100);
   const [begun, done] = await Promise.all(['begun', 'done'].map((key) => connection.lrange(key, 0, -1)));
-  console.log(JSON.stringify({ added, begun, done }));
-  process.exit();
+  process.stdout.write(JSON.stringify({ added, begun, done }), () => process.exit());
 }
