@@ -142,6 +142,20 @@ describe('an app that stops reading a body', () => {
     }
   });
 
+  test.each(['413/drain', '303/drain', '413/pause', '200/pause'])(
+    'gets no error for it, as under node: %s',
+    async (way) => {
+      const [name, before] = [randomUUID(), (await cluster.status()).nodes[0]?.pid];
+      const socket = connect(port, '127.0.0.1').on('error', () => {});
+      socket.write(
+        `POST /refuse/${way}?name=${name} HTTP/1.1\r\nHost: a\r\nContent-Length: 900000\r\n\r\n${'x'.repeat(70_000)}`,
+      );
+      await once(socket, 'data');
+      socket.destroy();
+      expect([await endOf(name), (await cluster.status()).nodes[0]?.pid]).toEqual(['closed', before]);
+    },
+  );
+
   test.each([200, 413])('lets a client that reads only after 30 MB have its %i', async (status) => {
     expect(await sendBeforeReading(`/stop/${status}`, Buffer.alloc(30_000_000))).toContain(` ${status} `);
   });

@@ -41,5 +41,15 @@ app.get('/own-call', async (_, res) =>
   res.json(await (await fetch(`http://localhost:${process.env.PORT}/by-hand`)).json()),
 );
 
+// As apps do, it would respond again after an error, which throws.
+app.post('/refuse/:status/:how', (req, res) => {
+  req.on('error', () => res.status(500).send());
+  req.on('data', () => {
+    if (req.params.how === 'pause') req.pause();
+    if (!res.headersSent) res.status(Number(req.params.status)).end();
+  });
+  req.socket.on('close', () => setImmediate(() => seen.set(req.query.name, 'closed')));
+});
+
 app.post('/unread', (_, res) => res.status(401).end('who?'));
 app.listen(process.env.PORT);

@@ -6,8 +6,8 @@ import { InputTimeout } from '@limpet/transport';
 const checkMs = 250;
 /** How long a body may lie unread if the app has refused it, or has no listener for it. Many clients read a response only after their upload. */
 const unwantedMs = 500;
-/** The same for any other body. Node's own server allows its `keepAliveTimeout`. */
-const pausedMs = 30_000;
+/** The same for any other body. Node's own server allows as much. */
+const pausedMs = 6_000;
 
 /** What the app does with a body that still arrives after its response. */
 export interface BodyUse {
@@ -34,6 +34,7 @@ export function followUnreadBody(req: IncomingMessage, res: ServerResponse, sock
   if (isSmall) readWithoutBackpressure(req, socket);
   let takenBytes = 0;
   let unreadMs = 0;
+  let isGivenUp = false;
   const hasReader = (): boolean => req.listenerCount('data') + req.listenerCount('readable') > 0;
   const end = (): void => {
     timer.clear();
@@ -44,11 +45,12 @@ export function followUnreadBody(req: IncomingMessage, res: ServerResponse, sock
   const onClose = (): void => {
     if (req.complete) return;
     end();
-    // Node discards a body that flows to no listener, and then nobody has lost anything.
-    if (hasReader() || !req.readableFlowing) req.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' }));
+    // An app that has refused a body expects its client to stop, and its listener for errors may try to respond again.
+    if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader() || !req.readableFlowing)) failAtEnd(req);
   };
   const check = (): void => {
     if (!isAbandoned({ status: res.statusCode, hasReader: hasReader(), unreadMs })) return;
+    isGivenUp = true;
     if (req.complete) end();
     else if (!isSmall) socket.destroy();
   };
@@ -63,6 +65,18 @@ export function followUnreadBody(req: IncomingMessage, res: ServerResponse, sock
   req.once('close', end);
   socket.once('close', onClose);
   check();
+}
+
+/** The app gets what has arrived, and the error only when it asks for more. One that never reads on has lost nothing. */
+function failAtEnd(req: IncomingMessage): void {
+  const fail = (): void => void req.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' }));
+  const { read } = req;
+  req.read = (bytes) => {
+    const chunk = read.call(req, bytes);
+    if (chunk === null && bytes !== 0) fail();
+    return chunk;
+  };
+  if (req.readableLength === 0 && (req.readableFlowing || req.listenerCount('readable') > 0)) fail();
 }
 
 function readWithoutBackpressure(req: IncomingMessage, socket: Socket): void {
