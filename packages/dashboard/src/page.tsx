@@ -16,6 +16,7 @@ import { MapPanel } from './panels/map-panel.tsx';
 import { Masthead } from './panels/masthead.tsx';
 import { NodeTable } from './panels/node-table.tsx';
 import { SessionsPanel } from './panels/sessions.tsx';
+import { explainOutage } from './panels/summary.ts';
 import { Timeline } from './panels/timeline.tsx';
 import { UpstreamTable } from './panels/upstream-table.tsx';
 import { AppVersions, PoolVersions } from './panels/versions.tsx';
@@ -99,7 +100,7 @@ function Cluster({
 }) {
   const [name, setName] = useState<string | null>(null);
   const { status } = snapshot;
-  const followed = useFollowed(name, `${status.view?.term}.${status.view?.number}`);
+  const followed = useFollowed(name, `${status.view?.term}.${status.view?.number}`, explainOutage(status) === null);
   const charts = <Charts points={live.points} current={snapshot.total} happenings={live.happenings} theme={theme} />;
   const timeline = <Timeline happenings={live.happenings} />;
   const pools = status.pools.map((pool) => (

@@ -17,15 +17,19 @@ export interface TrackedSession {
 const lookMs = 1_000;
 const movesMax = 30;
 const missesMax = 5;
+const unknown: TrackedSession = { name: '…', now: null, problem: null, misses: 0, moves: [] };
+const unserved = 'No node serves, so the session waits for the next worker.';
 
-/** Polls the location of the session `name` every second, and at once when `view` changes. */
-export function useFollowed(name: string | null, view: string): TrackedSession | null {
+/** Polls the location of the session `name` every second, and at once when `view` changes. `isServed`: a node can answer. */
+export function useFollowed(name: string | null, view: string, isServed: boolean): TrackedSession | null {
   const [followed, setFollowed] = useState<TrackedSession | null>(null);
   const wanted = useRef(name);
-  wanted.current = name;
+  wanted.current = isServed ? name : null;
   const [asked, shown] = [useRef(0), useRef(0)];
   useEffect(() => {
     if (name === null) return setFollowed(null);
+    if (!isServed)
+      return setFollowed((before) => ({ ...(before ?? unknown), now: null, problem: unserved, misses: 0 }));
     const poll = async (): Promise<void> => {
       const turn = ++asked.current;
       const answer = await apiGet<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`, await acceptedToken());
@@ -33,7 +37,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
       if (wanted.current !== name || turn < shown.current) return;
       shown.current = turn;
       setFollowed((before) => {
-        const known = before ?? { name: '…', now: null, problem: null, misses: 0, moves: [] };
+        const known = before ?? unknown;
         if (answer.ok) {
           return {
             name: answer.body.hash,
@@ -44,7 +48,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
           };
         }
         const misses = known.misses + 1;
-        return known.now !== null && misses < missesMax
+        return (known.now !== null || known.problem === unserved) && misses < missesMax
           ? { ...known, misses }
           : { ...known, misses, now: null, problem: answer.why };
       });
@@ -52,7 +56,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
     void poll();
     const timer = setInterval(poll, lookMs);
     return () => clearInterval(timer);
-  }, [name, view]);
+  }, [name, view, isServed]);
   return followed;
 }
 

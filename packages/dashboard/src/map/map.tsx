@@ -8,7 +8,7 @@ import { type DotScale, type Geometry, layOut, scaleOf } from './geometry.ts';
 import { Badges, ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
 import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
-import { isSingle, labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
+import { isSilent, isSingle, labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
 
 interface MapProps {
   readonly snapshot: Snapshot;
@@ -70,12 +70,14 @@ export function ClusterMap({ snapshot, badges, chosen, choose, followed }: MapPr
         {ring !== null && <MoveAnimations moves={moves} geometry={geometry} />}
       </svg>
       <Balancers snapshot={snapshot} />
-      {ring !== null && <NodeCount nodes={status.stopping ? 0 : status.ring.length} left={centre.x} top={centre.y} />}
+      {ring !== null && <NodeCount nodes={countServing(status)} left={centre.x} top={centre.y} />}
       {status.nodes.map((node) => {
         const place = geometry.places.get(node.id);
         const state = stateOf(node, status);
         const showsCount = state === 'serving' && nodesHoldSessions(status);
-        const what = showsCount ? formatCount(node.sessions.primary) : labelOf(node, status);
+        // The workers count anew only when the move of a deploy has ended.
+        const count = status.settled || status.versions.length < 2 ? formatCount(node.sessions.primary) : '…';
+        const what = showsCount ? count : labelOf(node, status);
         return (
           <button
             key={node.id}
@@ -117,6 +119,9 @@ function Balancers({ snapshot: { status, total } }: { snapshot: Snapshot }) {
     </ul>
   );
 }
+
+const countServing = ({ stopping, ring, nodes }: Snapshot['status']): number =>
+  stopping ? 0 : nodes.filter((node) => ring.includes(node.id) && !isSilent(node)).length;
 
 /** The `key` creates a new element for each number, which restarts the CSS animation. */
 function NodeCount({ nodes, left, top }: { nodes: number; left: number; top: number }) {

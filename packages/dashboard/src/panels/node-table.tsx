@@ -2,8 +2,8 @@ import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
 import { NodeButtons } from '../actions/node-buttons.tsx';
 import type { ActionHandler } from '../actions/preview.ts';
-import { mayScale, nodesHoldSessions } from '../actions/preview.ts';
-import { isSingle, labelOf, stateOf } from '../map/node-state.ts';
+import { formatSessions, mayScale } from '../actions/preview.ts';
+import { isSilent, isSingle, labelOf, stateOf } from '../map/node-state.ts';
 import { formatBytes, formatCount, formatDuration, formatRate, formatShare } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells } from './figure-table.tsx';
 import { JobTable } from './job-table.tsx';
@@ -91,8 +91,8 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
       ['Restarts', formatCount(node.restarts)],
       ['CPU', formatShare(node.cpu)],
       ['Memory', node.memoryBytes === 0 ? '–' : formatBytes(node.memoryBytes)],
-      ['Sessions', nodesHoldSessions(status) ? formatCount(node.sessions.primary) : '–'],
-      ['In flight', formatCount(node.inFlight)],
+      ['Sessions', formatSessions(node.sessions.primary, status)],
+      ['In flight', isSilent(node) ? '–' : formatCount(node.inFlight)],
       ['Requests/s', formatRate(figures?.requestsPerSecond ?? 0)],
       ['4xx/s', formatRate(figures?.clientErrorsPerSecond ?? 0)],
       ['5xx/s', formatRate(errors), errors > 0],

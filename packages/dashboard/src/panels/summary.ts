@@ -1,6 +1,6 @@
 import type { NodeStatus, Status } from '@limpet/supervisor';
 import { describeOwnSessions, losesSessions, nodesHoldSessions, storeNameOf } from '../actions/preview.ts';
-import { isSingle, keptDownUntil, wantedNodesOf } from '../map/node-state.ts';
+import { isSilent, isSingle, keptDownUntil, wantedNodesOf } from '../map/node-state.ts';
 import { countOf, formatTime, namesOf } from '../style/format.ts';
 
 /** The state of the cluster in one line. Planned work, such as a drain or a restart, is not a problem while requests are served. */
@@ -24,8 +24,6 @@ function subjectOf(nodes: readonly NodeStatus[]): string {
   const ids = nodes.map(({ id }) => id);
   return `${namesOf(ids, 'node')} ${ids.length === 1 ? 'is' : 'are'}`;
 }
-
-const isSilent = ({ paused, health }: NodeStatus): boolean => paused || health === 'suspect';
 
 const describeSilent = (nodes: readonly NodeStatus[]): string =>
   `${subjectOf(nodes)} ${nodes.every(({ paused }) => paused) ? 'paused' : 'not responding'}`;

@@ -38,8 +38,21 @@ function roleOf({ name, share, nodes, keptUntilMs }: VersionStatus, status: Stat
   }
   if (nodes.length === 0) return 'being removed';
   if (keptUntilMs !== null) return `kept for open pages until ${formatTime(keptUntilMs)}`;
-  if (rollout?.from === name) return rollout.isWatched ? `kept while ${rollout.to} is watched` : 'being removed';
+  if (rollout?.from === name)
+    return rollout.isWatched
+      ? `kept while ${rollout.to} is watched`
+      : `serves until its users have moved to ${rollout.to}`;
   return share === null ? 'main' : 'new';
+}
+
+/** The last recall, and a deploy that has succeeded since. The latest comes first. */
+export function describeOutcomes({ lastRecall, lastDeploy }: Status): readonly string[] {
+  const deploy =
+    lastDeploy === undefined ? [] : [`${lastDeploy.version} was deployed at ${formatTime(lastDeploy.at)}.`];
+  if (lastRecall === null) return deploy;
+  const { version, hasFailedTest, why, at } = lastRecall;
+  const recall = `${version} was ${hasFailedTest ? 'not deployed' : 'recalled'} at ${formatTime(at)} (${why}).`;
+  return (lastDeploy?.at ?? 0) < at ? [recall] : [...deploy, recall];
 }
 
 type SharedVersion = Pick<VersionStatus, 'share'>;

@@ -1,15 +1,16 @@
 import type { PoolStatus, Status, VersionStatus } from '@limpet/supervisor';
 import { ActionButton } from '../actions/node-buttons.tsx';
 import type { ActionHandler } from '../actions/preview.ts';
-import { nodesHoldSessions } from '../actions/preview.ts';
+import { formatSessions } from '../actions/preview.ts';
 import { formatCount, formatPercent, namesOf } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells, type TableCell } from './figure-table.tsx';
-import { describeShare, describeVersion, isWatched, mayRecall } from './version-state.ts';
+import { describeOutcomes, describeShare, describeVersion, isWatched, mayRecall } from './version-state.ts';
 
-/** Compares the versions of the app during a canary or a deploy, and gives the reason of the last recall. */
+/** Compares the versions of the app during a canary or a deploy, and says how the last one has ended. */
 export function AppVersions({ status, operate }: { status: Status; operate: ActionHandler }) {
-  const { versions, rollout, lastRecall } = status;
-  if (versions.length < 2 && lastRecall === null) return null;
+  const { versions, rollout } = status;
+  const outcomes = describeOutcomes(status);
+  if (versions.length < 2 && outcomes.length === 0) return null;
   const movesUsers = rollout !== null && rollout.stage === undefined && !isWatched(status);
   const serving = versions.filter(({ nodes }) => nodes.some((node) => status.ring.includes(node)));
   const rows = versions.map((version): FigureRow => {
@@ -22,7 +23,7 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
       notes: [],
       cells: [
         ['New users', isMoving ? '–' : describeShare(version, serving)],
-        ['Sessions', nodesHoldSessions(status) ? formatCount(sessions) : '–'],
+        ['Sessions', formatSessions(sessions, status)],
         ...trafficCells(version, versions[0]),
       ],
       buttons: mayRecall(version, status) && (
@@ -52,11 +53,9 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
           <progress max={100} value={rollout.moved} />
         </label>
       )}
-      {lastRecall !== null && (
-        <p>
-          {lastRecall.version} was {lastRecall.hasFailedTest ? 'not deployed' : 'recalled'} ({lastRecall.why}).
-        </p>
-      )}
+      {outcomes.map((outcome) => (
+        <p key={outcome}>{outcome}</p>
+      ))}
     </section>
   );
 }

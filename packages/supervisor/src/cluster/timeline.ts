@@ -164,7 +164,9 @@ function describeMove({ gained }: CountedMove): string {
 function describePromotion({ node, sessions, took, lost, ownSessions }: DeathReport): string {
   if (ownSessions !== undefined && !sessions) return `other nodes serve the users of ${node}`;
   const takers = Object.entries(took).filter(([, count]) => count > 0);
-  const shares = describeShares(takers);
+  const shares = describeShares(
+    takers.map(([taker, count]) => [taker === node ? `the new worker of ${node}` : taker, count]),
+  );
   const counted = takers.reduce((sum, [, count]) => sum + count, lost ?? 0);
   if (!sessions) return `${node} had no sessions`;
   if (shares === '' || counted < sessions)

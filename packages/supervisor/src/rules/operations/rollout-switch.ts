@@ -11,6 +11,7 @@ import {
   askJudge,
   assertNoRollout,
   beginStandby,
+  completeRollout,
   endRollout,
   findFailure,
   nextNodes,
@@ -48,7 +49,7 @@ export function advanceSwitch(step: OperationStep, rollout: SwitchRollout): void
   if (next === 'end') {
     const verdict = askJudge(step, to, overMs > 0 ? 'end' : 'last-step');
     if (verdict.kind === 'fail') restoreKept(step, verdict.why);
-    else if (verdict.kind === 'pass') endRollout(step);
+    else if (verdict.kind === 'pass') completeRollout(step, rollout);
   }
   if (next !== 'switch') return;
   const versions = keepMain(desired.now.versions, to, nowMs + Math.max(rollout.keepMs, rollout.overMs));
