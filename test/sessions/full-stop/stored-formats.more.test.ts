@@ -107,6 +107,7 @@ describe.each([
   ['0.9.0', storedBy('eecf9c2f/own'), 8],
   ['0.10.0', storedBy('f2c3ccb0/own'), 8],
   ['1.0.0', storedBy('0869cfcc/own'), 8],
+  ['2.0.0', storedBy('83693867/own'), 8],
 ])('the sessions that Limpet %s has stored', (_, stored, sessions) => {
   async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
     const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
@@ -171,6 +172,7 @@ describe.each([
   ['0.9.0', storedBy('eecf9c2f/adopted')],
   ['0.10.0', storedBy('f2c3ccb0/adopted')],
   ['1.0.0', storedBy('0869cfcc/adopted')],
+  ['2.0.0', storedBy('83693867/adopted')],
 ])('the adopted sessions that Limpet %s has stored', (_, stored) => {
   const app = fileURLToPath(new URL('../../apps/sessions/unchanged.cjs', import.meta.url));
 
