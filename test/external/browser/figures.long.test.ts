@@ -79,6 +79,7 @@ test('a kill, a recall and a deploy show true counts or none, and a stop names t
   await cluster.settled();
   await expectText(page, '.timeline', /of n1 moved to|serve the users of n1/);
   expect(await textOf(page, '.timeline')).not.toMatch(/of n1 moved to (n2 \(\d+\), )?n1/);
+  expect(await textOf(page, '.took')).not.toMatch(/to n1/);
 
   await operate(cluster, 'canary', 'start', counterApp);
   await operate(cluster, 'canary', 'recall', 'v2');
@@ -89,7 +90,7 @@ test('a kill, a recall and a deploy show true counts or none, and a stop names t
   const totals = new Set<number>();
   while (!isOver) {
     const cells = await page.locator('[aria-label=Versions] [data-name=Sessions]').allTextContents();
-    if (cells.length > 0 && !cells.includes('moving'))
+    if (cells.length > 0 && !cells.includes('–'))
       totals.add(cells.reduce((sum, cell) => sum + Number(cell.replace(',', '')), 0));
     await spanOf(100);
   }

@@ -96,7 +96,7 @@ function Report({ death, status }: { death: DeathReport; status: Status }) {
         <p class="took">
           {hosts.map(([host, count]) => (
             <span key={host}>
-              <b>{formatCount(count)}</b> to {host}
+              <b>{formatCount(count)}</b> to {host === node ? `the new worker of ${node}` : host}
             </span>
           ))}
         </p>
