@@ -22,6 +22,9 @@ import { SiteChoice } from './site-choice.ts';
 
 type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
 
+/** A server that opens later than this after the start of the process is not the site. */
+const lateSiteMsMax = 60_000;
+
 /** A server that is, or may become, the one that receives the balancer's requests. */
 interface ServerCandidate {
   readonly server: HttpServer;
@@ -116,11 +119,13 @@ export class AppListener {
       this.#move(server, asked);
       return;
     }
-    if (server instanceof HttpServer) this.#addPort(server, asked);
-    // A check for a free port, as by detect-port, opens a TCP server and reads the port from its address.
-    else if (!first && this.#choice.isSite(asked.port))
+    if (server instanceof HttpServer) {
+      this.#ports.set(server, asked);
+      if (this.#refuseLate(asked.port)) return;
+    } else if (!first && this.#choice.isSite(asked.port)) {
+      // A check for a free port, as by detect-port, opens a TCP server and reads the port from its address.
       presentAddress(server, requestedAddress(asked.host, asked.port));
-    else Reflect.deleteProperty(server, 'address');
+    } else Reflect.deleteProperty(server, 'address');
     if (asked.port === 0) {
       Reflect.apply(nativeListen, server, args);
       if (server instanceof HttpServer) this.#resort(server, asked);
@@ -136,17 +141,15 @@ export class AppListener {
     } else this.#stand(server, asked);
   }
 
-  #addPort(server: HttpServer, asked: RequestedPort): void {
-    this.#ports.set(server, asked);
-    // A server on PORT takes the place of an assumed site.
-    if (!this.#choice.isSite(asked.port)) this.#refuseAmbiguous(this.#app);
+  /** Whether a further server casts doubt on the one that serves. A server on PORT simply takes its place. */
+  #refuseLate(port: number): boolean {
+    const isStart = performance.now() < lateSiteMsMax;
+    return this.#app !== null && isStart && !this.#choice.isSite(port) && this.#refuseAmbiguous(this.#app);
   }
 
   /** `site`: the server that gets the users' requests, or is about to. True if the app has been refused. */
-  #refuseAmbiguous(site: ServerCandidate | null): boolean {
-    const ports = this.#choice.findAmbiguous(site && { port: site.asked.port, host: site.host }, [
-      ...this.#ports.values(),
-    ]);
+  #refuseAmbiguous({ asked: { port }, host }: ServerCandidate): boolean {
+    const ports = this.#choice.findAmbiguous({ port, host }, [...this.#ports.values()]);
     if (ports !== null) this.#options.ambiguous?.(new LimpetError('LIMPET_APP_AMBIGUOUS', ports));
     return ports !== null;
   }

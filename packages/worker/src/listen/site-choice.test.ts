@@ -60,18 +60,22 @@ test.each([
   expect(choose().choice.findAmbiguous(first, [first, second]) !== null).toBe(isAmbiguous);
 });
 
-test('keeps a server on loopback as the site if the run directory has served with both', () => {
-  const { choice } = choose();
-  choice.record(admin.port, [outside.port]);
-  expect(choice.findAmbiguous(admin, [admin, outside])).toBe(null);
-});
+test.each([outside.port, outside.port + 1])(
+  'keeps a server on loopback as the site if it has served the run directory beside port %i',
+  (served) => {
+    const { choice, file } = choose();
+    choice.record(admin.port, [served]);
+    expect(new SiteChoice({ publicPort: 8080, file }).findAmbiguous(admin, [admin, outside])).toBe(null);
+  },
+);
 
-test('lets later workers serve neither of two ambiguous servers, until the app listens on PORT', () => {
-  const { choice } = choose();
+test('lets later workers wait for both of two ambiguous servers, and serve an app that has been changed', () => {
+  const { choice, file } = choose();
   choice.findAmbiguous(admin, [admin, outside]);
-  expect([admin.port, outside.port, 8080].map((port) => choice.roleOf(port))).toEqual(['other', 'other', 'site']);
-  expect(choice.findAmbiguous(null, [admin])).toBe(null);
-  expect(choice.findAmbiguous(null, [admin, outside])).toEqual({ local: admin.port, other: outside.port });
-  choice.record(8080, []);
-  expect(choice.findAmbiguous(null, [admin, outside])).toBe(null);
+  const next = new SiteChoice({ publicPort: 8080, file });
+  expect([admin.port, outside.port, 8080].map((port) => next.roleOf(port))).toEqual(['unlikely', 'unlikely', 'site']);
+  expect(next.findAmbiguous(admin, [admin, outside])).toEqual({ local: admin.port, other: outside.port });
+  expect(next.findAmbiguous(admin, [admin, { ...outside, host: '127.0.0.1' }])).toBe(null);
+  next.record(admin.port, [outside.port]);
+  expect(next.roleOf(admin.port)).toBe('likely');
 });

@@ -40,10 +40,13 @@ export type ServerRole = 'site' | 'other' | 'unlikely' | 'likely';
 /** Decides by its port whether a server of the app is the site. */
 export class SiteChoice {
   readonly #options: SiteChoiceOptions;
+  /** What was known before this worker has run the app. */
+  readonly #former: KnownPorts | null;
   #readsPort: boolean | undefined;
 
   constructor(options: SiteChoiceOptions) {
     this.#options = options;
+    this.#former = this.#read();
   }
 
   /** For messages: the port on which the site is expected. */
@@ -60,31 +63,23 @@ export class SiteChoice {
     if (this.isSite(port)) return false;
     if (this.#options.appPort != null) return true;
     const known = this.#read();
-    return port !== 0 && typeof known?.site === 'string' && known.others.includes(port);
+    return port !== 0 && known?.site === 'PORT' && known.others.includes(port);
   }
 
   /**
    * A server that the app keeps on loopback may be its site or its admin page, which must not become public. So it is not assumed to be the
-   * site if another server takes outside connections, unless this run directory has served with both. Returns the two ports, or null.
-   * They are recorded, so that the next worker does not serve the first until the second opens. `open`: all HTTP servers.
+   * site if another server takes outside connections, unless it has served this run directory beside others. Returns the two ports, or null.
+   * They are recorded, so that the next worker waits for the second before it serves the first. `open`: all HTTP servers.
    */
   findAmbiguous(
-    site: ExtraPortAddress | null,
+    site: ExtraPortAddress,
     open: readonly ExtraPortAddress[],
   ): { readonly local: number; readonly other: number } | null {
-    if (this.#options.appPort != null || (site !== null && (this.isSite(site.port) || !isLocal(site)))) return null;
-    const known = this.#read();
-    if (site === null) {
-      const [local = 0, other = 0] = known?.site === 'ambiguous' ? known.others : [];
-      return local > 0 && [local, other].every((port) => open.some((one) => one.port === port))
-        ? { local, other }
-        : null;
-    }
-    const served = known?.site === site.port ? known.others : [];
-    const other = open.find((one) => !isLocal(one) && ![0, site.port, ...served].includes(one.port))?.port;
+    if (this.#options.appPort != null || this.isSite(site.port) || !isLocal(site)) return null;
+    if (this.#former?.site === site.port && this.#former.others.length > 0) return null;
+    const other = open.find((one) => !isLocal(one) && one.port !== 0 && one.port !== site.port)?.port;
     if (other === undefined) return null;
-    // A choice that has served beside other servers stays recorded, for a rollback.
-    if (served.length === 0) this.#write({ site: 'ambiguous', others: [site.port, other] });
+    this.#write({ site: 'ambiguous', others: [site.port, other] });
     return { local: site.port, other };
   }
 
