@@ -38,15 +38,15 @@ test('spares a process that is above the limit from its start, and reports it on
   expect(stepsOf(limit, { startMemoryBytes, memoryBytes: 130 })[0]).toBe('restart');
 });
 
-test('restarts a spared process at twice its size at the start, and says so in the status', () => {
+test('restarts a spared process at twice its size at the start, doubles that bound once, and says so in the status', () => {
   const mib = 1024 ** 2;
   const limit = new MemoryLimit(60 * mib);
-  for (const incarnation of [1, 2]) {
+  for (const [incarnation, bound] of [136, 274, 274].entries()) {
     const grow = (size: number) => stepsOf(limit, { incarnation, startMemoryBytes: 68 * mib, memoryBytes: size * mib });
     expect(limit.findWarning('n1', incarnation)).toBeNull();
-    expect([grow(70), grow(136)]).toEqual([['spare'], []]);
-    expect(limit.findWarning('n1', incarnation)).toMatch(/--max-memory 60m .* only above 136 MiB/);
-    expect(grow(137)[0]).toBe('restart');
+    expect([grow(70), grow(bound)]).toEqual([['spare'], []]);
+    expect(limit.findWarning('n1', incarnation)).toMatch(new RegExp(`--max-memory 60m .* only above ${bound} MiB`));
+    expect(grow(bound + 1)[0]).toBe('restart');
   }
 });
 

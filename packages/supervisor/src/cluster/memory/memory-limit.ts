@@ -71,7 +71,9 @@ export class MemoryLimit {
       if (!mayRestart(id)) continue;
       if (history.samplesOverBound >= samplesMin) {
         history.samplesOverBound = 0;
-        if (mayBeStarting) history.nextStartBytes = bytes;
+        // A spared process may only have filled a cache. Its bound is raised once, because it may also leak.
+        const isFirstSpared = history.boundBytes > this.maxBytes && history.nextStartBytes === 0;
+        if (mayBeStarting || isFirstSpared) history.nextStartBytes = bytes;
         return { kind: 'restart', id, bytes };
       }
       if (history.samplesOver >= samplesMin && history.boundBytes > this.maxBytes && !history.isReported) {
