@@ -277,4 +277,13 @@ describe("the app's child process", () => {
     expect(readFileSync(join(folder, 'notes'), 'utf8')).toBe(`started\n${signal}\nsaved at ${signal}\n`.repeat(2));
     expect(troubleOf(cluster)).toEqual([]);
   });
+
+  test('is killed with a warning if it does not end', async () => {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, 'app.cjs'), parent);
+    writeFileSync(join(folder, 'store.cjs'), store.replace('process.exit()', '0'));
+    const cluster = await startCluster({ app: 'app.cjs', folder, nodes: 1, flags: ['--kill-timeout', '1s'] });
+    expect((await stop(cluster)).code).toBe(0);
+    expect(cluster.output()).toContain('a child process of n1 has not ended after SIGTERM, and was killed');
+  });
 });
