@@ -71,6 +71,20 @@ test.each([
   ]);
 });
 
+test('takes none of several lasting apps for the site, and an only app with a port for no job', () => {
+  const nightly = "cron_restart: '0 3 * * *', autorestart: false";
+  const apps = `{ script: 'worker.js', instances: 2 }, { script: 'server.js' }, { script: 'report.js', ${nightly} }`;
+  expect(start('pm2.config.js', `module.exports = { apps: [${apps}] };`).match(/limpet start .*|--job '.*'/g)).toEqual([
+    'limpet start worker.js --nodes 2',
+    'limpet start server.js --nodes 1',
+    "--job 'node worker.js'",
+    "--job 'node server.js'",
+    "--job '0 3 * * * node report.js'",
+  ]);
+  const site = `module.exports = { apps: [{ script: 'server.js', ${nightly}, env: { PORT: 3000 } }] };`;
+  expect(start('pm2.config.js', site)).toContain('  limpet start server.js --nodes 1 --port 3000\n');
+});
+
 test('takes no expression for a value', () => {
   const text = "module.exports = { apps: [{ script, instances: cpus, watch: '.', env: { PORT: port } }] };";
   expect(start('ecosystem.config.js', text)).toContain('  limpet start <file> --nodes auto --watch\n');

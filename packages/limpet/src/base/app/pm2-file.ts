@@ -85,21 +85,20 @@ export function explainPm2File(file: string): string | null {
   const text = attempt(() => new TextDecoder().decode(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
   const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*[:,}]/.test(part));
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
-  const scheduled = apps.filter((app) => readSchedule(app) !== undefined);
+  const isOnlySite = apps.length === 1 && /\bPORT\b/.test(text);
+  const scheduled = isOnlySite ? [] : apps.filter((app) => readSchedule(app) !== undefined);
   const lasting = apps.filter((app) => !scheduled.includes(app));
-  const site =
-    lasting.find((app) => /\b(?:PORT|instances)\b/.test(app)) ?? lasting[0] ?? (apps.length === 0 ? text : '');
-  const others = lasting.filter((app) => app !== site);
+  const first = lasting[0] ?? (apps.length === 0 ? text : '');
+  const hasSeveral = lasting.length > 1;
   return [
     "Limpet does not read pm2's files. Run this instead:",
-    `  ${translateApp(site, scheduled)}`,
-    ...others.map((app) => `  ${translateApp(app)}`),
+    ...(hasSeveral ? lasting.map((app) => `  ${translateApp(app)}`) : [`  ${translateApp(first, scheduled)}`]),
     ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
-    ...(others.length > 0
+    ...(hasSeveral
       ? [
           'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
-          "An app that does not listen, such as a queue's worker, is a job. In place of its command, add to the first one:",
-          ...others.map((app) => `  ${formatCommand([...translateJob(app, site), ...killSignal])}`),
+          "An app that does not listen, such as a queue's worker, is a job. Add its line from these to the site's command instead:",
+          ...apps.map((app) => `  ${formatCommand([...translateJob(app, first), ...killSignal])}`),
         ]
       : []),
     'The other settings are in docs/migration.md#from-pm2',
