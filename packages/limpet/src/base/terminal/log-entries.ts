@@ -8,6 +8,9 @@ export interface BalancerLogLine {
   readonly fields: { readonly [name: string]: unknown };
 }
 
+/** Whether the process with this name is a node or a job, whose lines are the app's. */
+export const runsApp = (name: string): boolean => /^[nj]/.test(name);
+
 const levels: ReadonlySet<unknown> = new Set<LogLevel>(['debug', 'info', 'warn', 'error']);
 
 /** Returns null for other output, such as a crash message from Node or a line of the app. */
@@ -75,7 +78,7 @@ export function parseOutputEntry(
   if (name === 'supervisor') return parseSupervisorEntry(line, before);
   const json = parseJsonLine(line);
   // Only Limpet's own lines are known to have their time in this field.
-  const ownTime = name.startsWith('n') ? Number.NaN : Date.parse(String(json?.time));
+  const ownTime = runsApp(name) ? Number.NaN : Date.parse(String(json?.time));
   // Sorting by time must not reorder the lines of one file.
   const at = Math.max(Math.floor(ownTime || writtenAt), before?.at ?? 0);
   // An indented line, as of a stack trace, continues the line before it.

@@ -2,7 +2,7 @@ import { type LimpetError, type LogLevel, printable, unreachable } from '@limpet
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
 import { wrap } from '../../base/terminal/layout.ts';
 import type { LineWriter } from '../../base/terminal/line-writer.ts';
-import { formatOutput } from '../../base/terminal/log-entries.ts';
+import { formatOutput, runsApp } from '../../base/terminal/log-entries.ts';
 import { formatError, ProgressLine, type Screen } from '../../base/terminal/screen.ts';
 import { ms } from '../../base/terminal/units.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
@@ -71,7 +71,7 @@ export function openPrettyLog(
       if (what !== undefined && screen.canRedraw) waiting.set(what);
       const shown = event.kind === 'ready' ? { ...event, adminUrl: adminLink(event.adminUrl) } : event;
       // The app's lines stay as it wrote them.
-      const isApp = event.kind === 'output' && event.node.startsWith('n');
+      const isApp = event.kind === 'output' && runsApp(event.node);
       for (const line of formatEvent(shown, screen, facts, sinceStartMs()))
         write(line, isApp ? Number.POSITIVE_INFINITY : screen.columns());
     },

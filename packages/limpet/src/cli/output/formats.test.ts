@@ -74,6 +74,13 @@ describe('--log raw', () => {
     expect(JSON.parse(printed.at(-1) ?? '')).toMatchObject({ node: 'n1', msg: 'limpet: a note' });
   });
 
+  test("passes a job's lines unchanged, and no balancer's", () => {
+    const written: string[] = [];
+    const log = withRawOutput({ event() {} } as unknown as ClusterLog, { write: (text) => void written.push(text) });
+    for (const node of ['j1', 'b1']) log.event({ kind: 'output', node, line: `from ${node}` });
+    expect(written).toEqual(['from j1\n']);
+  });
+
   test('gives each line its priority in the journal, and keeps a priority that the app has written', async () => {
     const written = [pinoError, 'TypeError: no', '    at here', 'fine', '<2>the disk burns'];
     expect(await print(journal, ...written)).toEqual([

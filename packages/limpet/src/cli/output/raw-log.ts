@@ -1,15 +1,16 @@
 import type { LineWriter } from '../../base/terminal/line-writer.ts';
+import { runsApp } from '../../base/terminal/log-entries.ts';
 import type { ClusterLog } from './cluster-log.ts';
 
 /** How a worker begins what it says itself. */
 const ownPrefix = 'limpet: ';
 
-/** Writes the app's lines as the app wrote them, and leaves all other lines to `log`: `--log raw`. */
+/** Writes the lines of the app's nodes and jobs as they were written, and leaves all other lines to `log`: `--log raw`. */
 export function withRawOutput(log: ClusterLog, writer: Pick<LineWriter, 'write'>): ClusterLog {
   return {
     ...log,
     event(event) {
-      const isApp = event.kind === 'output' && event.node.startsWith('n') && !event.line.startsWith(ownPrefix);
+      const isApp = event.kind === 'output' && runsApp(event.node) && !event.line.startsWith(ownPrefix);
       if (isApp) writer.write(`${event.line}\n`);
       else log.event(event);
       if (event.kind === 'starting')
