@@ -75,7 +75,7 @@ describe('a request', () => {
     const names = async (host: Host) => Object.keys((await jsonOf<SeenRequest>(host, '/request', { headers })).headers);
     await expectDifference('request headers', hosts, async (host) => (await names(host)).sort(), {
       node: ['connection', 'host', 'proxy-authorization', 'te', 'x-forwarded-user'],
-      limpet: ['connection', 'host', ...added],
+      limpet: ['connection', 'host', 'x-forwarded-user', ...added].sort(),
     });
   });
 

@@ -223,6 +223,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     const redis = await forTest(startRedis());
     const fresh = randomBytes(16);
     await begin((await openLogged(urlOf(redis))).node, { user: 'eve' });
+    await until(async () => (await ask(redis, 'HLEN', 'limpet:apps')) === '1', 'the first key to be announced');
     await openLogged(urlOf(redis), { keys: [fresh, secret] });
     await until(async () => (await ask(redis, 'HLEN', 'limpet:apps')) === '2', 'both keys to be announced');
     const { node } = await openLogged(urlOf(redis), { keys: [fresh] });

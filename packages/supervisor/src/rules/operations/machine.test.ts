@@ -92,7 +92,7 @@ describe('a command whose node another one takes away', () => {
     step({ kind: 'deploy', version, times: { overMs: 1_000, isOverDefault: false, keepMs: 0 } });
     step({ kind: 'drain', node: 'n2' });
     settle();
-    expect(status().lastRecall).toEqual({ version: 'v2', why: 'its nodes are drained' });
+    expect(status().lastRecall).toEqual({ version: 'v2', why: 'its nodes are drained', at: 0 });
   });
 });
 
