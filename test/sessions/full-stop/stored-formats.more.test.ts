@@ -214,6 +214,7 @@ describe.each([
 
 describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {
   const stored = storedBy('41f231de/stores');
+  const adopt = ['--adopt-sessions', 'on'];
   const app = fileURLToPath(new URL('../../apps/sessions/several-stores.cjs', import.meta.url));
 
   /** Expects that the users with these names, and no others, are signed in at each store, and at no other store. */
@@ -257,7 +258,8 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
       writeFileSync(join(folder, 'releases', release, 'app.cjs'), text);
     }
     symlinkSync(join(folder, 'releases', '3'), join(folder, 'current'));
-    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 'default', flags: ['--keep-deploy'] });
+    const flags = ['--keep-deploy', ...adopt];
+    const cluster = await startCluster({ folder, app: 'current/app.cjs', nodes: 'default', flags });
     expect((await new Client(cluster.url).get('/release')).body).toBe('2');
     await expectUsers(cluster, 'deployed', ['ann', 'cy']);
   });
@@ -266,7 +268,10 @@ describe('the sessions that Limpet 0.2.0 has stored for an app with several stor
     const folder = folderOf(stored, 'in-redis');
     const [, url] = await restoreRedis(stored, 'in-redis');
     replaceFormerUrl(folder, url);
-    await expectUsers(await startCluster({ folder, app, nodes: 'default' }), 'in-redis', ['ann', 'bob', 'cy']);
+    // A start that adopts nothing keeps them.
+    await (await startCluster({ folder, app, nodes: 'default' })).stop();
+    const cluster = await startCluster({ folder, app, nodes: 'default', flags: adopt });
+    await expectUsers(cluster, 'in-redis', ['ann', 'bob', 'cy']);
   });
 
   test('move to the Redis that the cluster has left, with the changes and sign-outs that Redis has missed', async () => {
