@@ -104,9 +104,9 @@ describe('a process that ends', () => {
     expect(await expectSame(hosts, stopWith('SIGINT'))).toEqual(['app: SIGINT', 'app: beforeExit', 'app: exit']);
   });
 
-  test('gets SIGTERM if it listens for both signals, and runs its listeners for exit if it raises it again', async () => {
+  test('gets the SIGINT of Ctrl-C if it listens for both signals, and runs its listeners for exit if it raises it again', async () => {
     const hosts = await startBoth('ending.mjs', { appArguments: ['SIGINT,SIGTERM', 'raise'] });
-    const limpet = ['app: SIGTERM', 'app: exit'];
+    const limpet = ['app: SIGINT', 'app: exit'];
     await expectDifference('signals', hosts, stopWith('SIGINT'), { node: ['app: SIGINT'], limpet });
   });
 
