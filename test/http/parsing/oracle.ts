@@ -54,7 +54,10 @@ function expectedFields(request: ReadRequest, host: string): readonly Field[] {
     return values.length === 0 ? [] : [[name, values.join(', ').replace(/^ +| +$/g, '')]];
   });
   const unclaimed = own.filter(([name]) => !claimed.some(([other]) => other === name));
-  return [['host', host], ...kept, ['Via', via], ...unclaimed, ...claimed];
+  const others = request.fields.filter(
+    ([name]) => /^x-forwarded-(?!(?:for|proto|host)$)/i.test(name) && !named.has(name.toLowerCase()),
+  );
+  return [['host', host], ...kept, ['Via', via], ...unclaimed, ...claimed, ...others];
 }
 
 /** The request line, fields and body that the worker must get, as one comparable text. */
