@@ -30,6 +30,7 @@ test('a canary that fails too many requests is recalled by itself, and its users
   expect((await cluster.status()).lastRecall).toEqual({
     version: 'v2',
     why: expect.stringMatching(/^\d+ of its last \d+ requests failed, more than 10 %$/),
+    at: expect.any(Number),
   });
   const counts = await Promise.all(users.map(async ({ client }) => (await client.get('/api/counter')).json().count));
   expect(counts).toEqual(Array(20).fill(1));
