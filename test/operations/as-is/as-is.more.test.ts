@@ -51,6 +51,7 @@ describe('limpet start --as-is', () => {
     process.kill(pid, 'SIGKILL');
     expect([(await get).status, (await post).outcome]).toEqual([200, 'unknown']);
     expect(notes().filter((line) => line.startsWith('POST'))).toHaveLength(1);
-    expect(cluster.events.find(({ event }) => event === 'died')?.msg).toContain(`${node} died (SIGKILL)`);
+    const death = await waitUntil(() => cluster.events.find(({ event }) => event === 'died'));
+    expect(death?.msg).toContain(`${node} died (SIGKILL)`);
   });
 });
