@@ -219,12 +219,13 @@ describe('for HTTP/2 responses, the balancer', () => {
     expect(received()).toBe('');
   });
 
-  test('delivers an early response whole, and declines the rest of the upload', async () => {
+  test('delivers an early response whole, and declines the rest of an upload that the worker does not take', async () => {
     rig.upstream.onBytes = (connection) => {
       const id = /limpet-request: ([0-9a-f]{32})[\s\S]*\r\n\r\n/.exec(connection.rest)?.[1];
       if (id === undefined) return;
       rig.upstream.onBytes = () => {};
       connection.send(`HTTP/1.1 413 x\r\nlimpet-request: ${id}\r\nContent-Length: 4\r\n\r\nmuch`);
+      connection.socket.end();
     };
     const stream = client.request({ ':method': 'POST', ':path': '/' });
     stream.write(randomBytes(1_000_000));
