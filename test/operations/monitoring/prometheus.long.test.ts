@@ -67,7 +67,7 @@ test.skipIf(!isInstalled)(
     onTestFinished(() => program.die());
     const pools = { shop: { paths: ['/shop'], upstream: { n1: program.plan.url } } };
     writeFileSync(join(folder, 'limpet.config.json'), JSON.stringify({ pools }));
-    const cluster = await startCluster({ nodes: 3, balancers: 2, folder });
+    const cluster = await startCluster({ nodes: 3, balancers: 2, folder, flags: ['--job', '@yearly true'] });
     const query = await startPrometheus(cluster);
     const numberOf = async (expression: string): Promise<number> =>
       Number((await query(expression))[0]?.value[1] ?? Number.NaN);
