@@ -17,7 +17,7 @@ const isPlain = process.env.PLAIN === '1';
 const nodes = Number(process.env.NODES ?? 4);
 const sessions = Number(process.env.USERS ?? 1_000);
 const kills = Number(process.env.KILLS ?? 11);
-/** The loads, as shares of what Limpet can serve in that round. All sides get the same rate, and one click in four is a POST that writes. */
+/** The loads, as shares of what a cluster of Limpet can serve. nginx gets the latest of those rates. One click in four is a POST that writes. */
 const shares = (process.env.SHARES ?? '0.55').split(',').map(Number);
 /** Each cluster serves full load and then the measured load for these times before the kill, so that its code is compiled. */
 const [warmMs, leadMs] = isPlain ? [4_000, 2_500] : [7_000, 4_000];
@@ -199,11 +199,10 @@ export async function benchAfterKill() {
     const results = starts.map(([name]) => ({ name, rounds: [] }));
     let capacity = null;
     for (let round = 0; round < kills; round += 1) {
-      // The machine's speed drifts, so each round takes its rate from the latest capacity of the first side.
-      let rate = RATE ? Number(RATE) : null;
       const measure = (side, at) => {
-        if (at === 0) capacity = side.capacity;
-        rate ??= share * capacity;
+        // The machine's speed drifts, so the rate follows the capacity that was measured last.
+        if (at === 0 || starts[at][0] !== 'peer') capacity = side.capacity;
+        const rate = RATE ? Number(RATE) : share * capacity;
         return measureAround(side, rate, () => side.kill(round % nodes), side.workers.toSpliced(round % nodes, 1));
       };
       // The order is reversed in every other round.
@@ -212,7 +211,7 @@ export async function benchAfterKill() {
       const figures = results.map(({ name, rounds }) => `${name} ${ms(rounds[round].slowest)}`);
       console.error(`round ${round + 1} of ${kills}: ${figures.join(', ')}`);
     }
-    print(results, RATE ? `${RATE} clicks/s` : `${share} of the first side's capacity`);
+    print(results, RATE ? `${RATE} clicks/s` : `${share} of Limpet's capacity`);
   }
 }
 
