@@ -1,7 +1,6 @@
-import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { attempt, planListenCopies } from '@limpet/core';
-import { listenFd, platform, readOpenFilesMax } from '@limpet/transport';
+import { readOpenFilesMax } from '@limpet/transport';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
@@ -24,10 +23,6 @@ test("measures a failover without a request to the app's server, and has room fo
     const size = Number(/^FDSize:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1]);
     expect(size).toBeGreaterThan(Math.min(2_048, readOpenFilesMax() / 2));
     expect(Math.max(...readdirSync(`/proc/${pid}/fd`).map(Number))).toBeLessThan(256);
-  }
-  for (const { pid } of platform.hasProc ? balancers : []) {
-    const files = Array.from({ length: 100 }, (_, fd) => attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), ''));
-    expect(files.filter((file) => file === files[listenFd])).toHaveLength(1 + planListenCopies(readOpenFilesMax()));
   }
   await cluster.kill('n2');
   const isMeasured = async () => ((await cluster.status()).lastDeaths[0]?.servedAfterMs ?? 0) > 0;

@@ -1,7 +1,7 @@
 import { fullBatchesPerTurn } from '../limits/limits.ts';
 
 /**
- * Spreads the full batches of all responses over turns of the event loop, the oldest first. Connections are accepted between turns, so
+ * Spreads the full batches of all responses over turns of the event loop, the oldest first. Node accepts one connection in each turn, so
  * hundreds of downloads in one turn would lock new clients out.
  */
 export class BatchQueue {

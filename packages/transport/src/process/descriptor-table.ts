@@ -1,5 +1,5 @@
-import { closeSync, fstatSync } from 'node:fs';
-import { attempt, planListenCopies } from '@limpet/core';
+import { closeSync } from 'node:fs';
+import { attempt } from '@limpet/core';
 import { readOpenFilesMax } from './resources.ts';
 
 /*
@@ -24,23 +24,11 @@ export const listenFd = 3;
 /** The listening socket for the redirect from plain HTTP, if configured. */
 export const redirectFd = 4;
 
-/** Further descriptors of the socket at `listenFd`. */
-const listenCopyFds = (): readonly number[] =>
-  Array.from({ length: planListenCopies(readOpenFilesMax()) }, (_, at) => redirectFd + 1 + at);
-
-/** The copies that this process has got. During an upgrade, its parent may have passed none. */
-export function findListenCopies(): readonly number[] {
-  const fileOf = (fd: number): string => attempt(() => `${fstatSync(fd).dev} ${fstatSync(fd).ino}`, '');
-  const socket = fileOf(listenFd);
-  return listenCopyFds().filter((fd) => fileOf(fd) === socket);
-}
-
 type Descriptor = 'ignore' | number;
 
 /** The `stdio` of a process of the cluster, with the listening sockets if it gets any. It calls `closeHighDescriptor` when it starts. */
-export function planDescriptors(logFd: number, [listen, redirect]: readonly number[]): Descriptor[] {
-  const used: Descriptor[] = ['ignore', logFd, logFd];
-  if (listen !== undefined) used.push(listen, redirect ?? 'ignore', ...listenCopyFds().map(() => listen));
+export function planDescriptors(logFd: number, ports: readonly number[]): Descriptor[] {
+  const used: Descriptor[] = ['ignore', logFd, logFd, ...ports];
   const high = findHighDescriptor();
   return high === null ? used : [...used, ...Array<'ignore'>(high - used.length).fill('ignore'), logFd];
 }
