@@ -283,7 +283,7 @@ describe('a running service of 0.10.0 with --domain', () => {
   test('keeps its sessions, its names and its certificate over an upgrade and the next install', async () => {
     await kept.create('/srv/0.10.0.tgz');
     await kept.run(
-      'npx limpet service install app.mjs --nodes 1 --admin-port 9194 --domain site.test --domain www.site.test',
+      'npx limpet service install app.mjs --adopt-sessions on --nodes 1 --admin-port 9194 --domain site.test --domain www.site.test',
     );
     expect(await visit()).toBe('visit 1');
     const certificate = await readCertificate();
@@ -306,7 +306,7 @@ describe('a running service of 0.10.0 with --domain', () => {
 
 describe("a service with a certificate of the owner's", () => {
   const own = appAt(host, '/srv/own', 80);
-  const flags = 'app.mjs --nodes 1 --admin-port 9192 --host :: --port 443 --redirect-port 80';
+  const flags = 'app.mjs --adopt-sessions on --nodes 1 --admin-port 9192 --host :: --port 443 --redirect-port 80';
   const live = '/etc/letsencrypt/live/mail.test';
 
   test("gets advice that keeps renewals working if it names certbot's files", async () => {
