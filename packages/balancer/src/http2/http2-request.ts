@@ -117,6 +117,7 @@ export class Http2Request implements IncomingRequest {
 /**
  * Node also emits 'end' for a reset stream, and its client ends a stream just before it resets it. So a body is whole if the stream is
  * still open at 'end'. After the response the body's own end closes the stream, so there it is enough that the client has sent that end.
+ * That holds only for an app that reads on: a request that the balancer has refused must not run.
  */
 function openBody(stream: ServerHttp2Stream, hasResponded: () => boolean): BodySource {
   let hasLastFrame = false;
@@ -127,13 +128,13 @@ function openBody(stream: ServerHttp2Stream, hasResponded: () => boolean): BodyS
     return push.call(stream, chunk);
   };
   stream.once('end', () => {
-    isRead = !stream.closed;
+    isRead = !stream.closed && !hasResponded();
   });
   return {
     stream,
     bytesRead: 0,
     get isWhole() {
-      return isRead || (hasLastFrame && hasResponded());
+      return isRead || (hasLastFrame && this.upload !== undefined && hasResponded());
     },
   };
 }
