@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WorkerRequestContext } from '@limpet/session';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Gate } from '../admission/gate.ts';
 import { WebSockets } from './websockets.ts';
@@ -77,13 +77,15 @@ test('delivers every message whole that a busy app has sent before the close', a
 test('closes several WebSockets one after the other over the given time', async () => {
   const { url, webSockets } = await serve(() => {});
   const clients = [await open(url), await open(url), await open(url)];
-  const order: number[] = [];
-  clients.forEach(({ closed }, i) => void closed.then(() => order.push(i)));
-  const begin = performance.now();
-  await webSockets.closeAll(300);
-  expect(performance.now() - begin).toBeGreaterThanOrEqual(199);
-  expect(await Promise.all(clients.map(({ closed }) => closed))).toEqual([1001, 1001, 1001]);
-  expect(order).toEqual([0, 1, 2]);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const closing = webSockets.closeAll(300);
+  for (const [at, { closed }] of clients.entries()) {
+    vi.advanceTimersByTime(at === 0 ? 99 : 100);
+    expect(await closed).toBe(1001);
+    expect(clients.filter(({ socket }) => socket.readyState === WebSocket.OPEN)).toEqual(clients.slice(at + 1));
+  }
+  await closing;
 });
 
 test('cancels planned closes, but not those that a drain waits for', async () => {
