@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../support/client.ts';
+import { startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { movedTo } from '../../support/full-stop.ts';
 import { command, folderWith, startByDefault } from './app-folder.ts';
@@ -56,6 +57,10 @@ test('adopted sessions stay whole through a start without the flag, which names 
   const cookie = [...ann.cookies].map((pair) => pair.join('=')).join('; ');
   expect(await (await fetch(`${second.url}/visit`, { headers: { cookie } })).text()).toBe('1');
   await second.stop();
+
+  const asIs = await startCluster({ app: 'node app.cjs', folder, nodes: 'default', flags: ['--as-is'] });
+  expect(asIs.output(), 'the flag cannot serve them to a command').not.toContain('--adopt-sessions');
+  await asIs.stop();
 
   const third = await startByDefault(folder, { flags: adopting });
   expect((await movedTo(third, ann).get('/visit')).body).toBe('3');
