@@ -52,7 +52,7 @@ image() {
     apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo $1
     apt-get clean
     echo "APT::Install-Recommends false; Acquire::Retries 0;" >/etc/apt/apt.conf.d/tests
-    apt-get install -y --download-only caddy cron git gunicorn nginx certbot pebble prometheus python3-django sqlite3' - "${suite:+nodejs npm}"
+    apt-get install -y --download-only caddy cron git gunicorn haproxy nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3' - "${suite:+nodejs npm}"
   rm "$root/usr/sbin/policy-rc.d"
   : >"$root/etc/resolv.conf"
   echo host >"$root/etc/hostname"
