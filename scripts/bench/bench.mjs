@@ -9,6 +9,7 @@ import { benchExpress } from './express.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
 import { benchAsIs } from './stacks/as-is.mjs';
+import { benchBodies } from './stacks/bodies.mjs';
 import { benchCarts } from './stacks/carts.mjs';
 import { benchQuiet } from './stacks/quiet.mjs';
 import { benchWrite } from './stacks/write.mjs';
@@ -20,6 +21,7 @@ const parts = {
   carts: benchCarts,
   write: benchWrite,
   'as-is': benchAsIs,
+  bodies: benchBodies,
   express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.
   upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),
