@@ -17,7 +17,26 @@ describe('a line of --job', () => {
     ['@daily 2to3 .', '@daily', '2to3 .'],
   ])('%j stays whole, and has the schedule %s', (line, schedule, command) => {
     expect(resolve(line, 'other')).toMatchObject({ problems: [], settings: { job: [line, 'other'] } });
-    expect(parseJobLine(line)).toEqual({ schedule, command });
+    expect(parseJobLine(line)).toEqual({ name: null, schedule, command });
+    expect(parseJobLine(`mail-2_b: ${line}`)).toEqual({ name: 'mail-2_b', schedule, command });
+  });
+
+  test.each([
+    'QUEUE=mail node worker.js',
+    'A=1; work',
+    'A=$(date +%s) work',
+    '@daily TZ=UTC report # at night',
+    'node -e "a()\nb()"',
+    'work \\\n  --fast',
+    'rake jobs:work',
+    'webhooks: work',
+  ])('%j is accepted', (line) => {
+    expect(resolve(line).problems).toEqual([]);
+  });
+
+  test('loses the backslash before a percent sign only if it has a schedule, as in cron', () => {
+    const commands = ['@daily ', ''].map((schedule) => parseJobLine(`${schedule}date '+\\%Y\\%m'`).command);
+    expect(commands).toEqual(["date '+%Y%m'", "date '+\\%Y\\%m'"]);
   });
 
   test.each([
@@ -31,15 +50,42 @@ describe('a line of --job', () => {
     ['0 0 30 2 * node a.js', 'would never run'],
     ['17 3 * * *', 'no command'],
     ['@reboot node a.js', 'runs all the time'],
+    ['MAILTO=ops@example.com', 'only sets a variable'],
+    ['MAILTO=""', 'only sets a variable'],
+    ['MAILTO = ops', 'only sets a variable'],
+    ["# don't 17 3 * * * node a.js", 'is a comment'],
+    ['CRON_TZ=Europe/Berlin 17 3 * * * node a.js', 'start Limpet with TZ'],
+    ['report: TZ="UTC" @daily node a.js', 'start Limpet with TZ'],
+    ['17 3 * * * node a.js\n18 3 * * * node b.js', 'several lines'],
+    ['a: work\r\nb: work', 'several lines'],
+    ['worker:', 'no command'],
+    ['Worker: work', 'wrong name'],
+    ['@daily report: work', 'wrong name'],
+    [`${'a'.repeat(65)}: work`, 'shorten it'],
+    ['web: node app.js', 'limpet start'],
+    ['release: prisma migrate deploy', '--migrate'],
+    ...['n1', 'b2', 'j3', 'supervisor', 'access', 'holder'].map((name) => [`${name}: work`, 'Limpet uses itself']),
   ])('%j is refused with its cause', (line, cause) => {
     expect(resolve(line).problems).toEqual([expect.stringContaining(cause)]);
   });
 
   test('is refused if it comes twice, or without an app', () => {
-    expect(resolve('a', 'b', ' a').problems).toEqual(['--job: "a" is given twice, but a job runs only once']);
+    expect(resolve('a', 'b', ' a').problems).toEqual(['--job: "a" is given twice: to run it twice, give it two names']);
+    expect(resolve('a: x', 'b: x', 'a: y').problems).toEqual(['--job: two jobs have the name a: give each its own']);
     const { settings, origins } = resolve('a');
     expect(findUnusedFlags(settings, origins, false)).toEqual([expect.stringContaining('--job needs an app')]);
   });
+
+  test.each([[[{ worker: 'work -v' }, 'report: @daily c']], [{ worker: 'work -v', report: '@daily c' }]])(
+    'has its name also if YAML has read it as %j',
+    (job) => {
+      const file = { path: '/a/limpet.config.yaml', folder: '/a', values: { job } };
+      expect(resolveOptions({ flags: new Map(), environment: {}, file, folder: '/a' })).toMatchObject({
+        problems: [],
+        settings: { job: ['worker: work -v', 'report: @daily c'] },
+      });
+    },
+  );
 
   test('comes from a list in the file, which an empty flag overrides', () => {
     const file = { path: '/a/limpet.config.json', folder: '/a', values: { job: ['a,b', '@daily c\n'] } };

@@ -6,6 +6,8 @@ import { show } from '../parsing/fields.ts';
 import type { OptionReader } from '../parsing/reader.ts';
 
 export interface JobLine {
+  /** As in a Procfile. Null: Limpet gives it a number. */
+  readonly name: string | null;
   /** Five fields, or a word such as `@daily`. Null: the job runs all the time. */
   readonly schedule: string | null;
   /** For the shell. */
@@ -21,10 +23,24 @@ const separator = '\0';
 const firstFieldPattern = /^(?:[*?]|\d[\d*,/:-]*(?:\s|$))/;
 const sixthFieldPattern = /^(?:[*?]|(?:\d+|sun|mon|tue|wed|thu|fri|sat)(?:[,/-]|\s|$))/i;
 
+const namePattern = /^([a-z][a-z0-9_-]*):(?:\s+|$)/;
+/** A job's name is also that of its log file. */
+const nameLengthMax = 64;
+const quoted = String.raw`"(?:\\.|[^"\\])*"|'[^']*'|\\.`;
+const assignment = String.raw`[A-Za-z_]\w*=(?:${quoted}|[^\s"'\\;&|(\x60])*`;
+const assignmentsPattern = new RegExp(String.raw`^(?:${assignment}(?:\s+|$))+`, 's');
+
+/** Whether Limpet has a log of this name that holds no output of the app. */
+export const isOwnLog = (name: string): boolean => /^(?:b\d+|supervisor|holder|access)$/.test(name);
+
 export function parseJobLine(line: string): JobLine {
-  const pattern = firstFieldPattern.test(line) ? /^\S+(?:\s+\S+){0,4}/ : /^@\S*/;
-  const [schedule = ''] = pattern.exec(line) ?? [];
-  return { schedule: schedule.replace(/\s+/g, ' ') || null, command: line.slice(schedule.length).trim() };
+  const [prefix = '', name = null] = namePattern.exec(line) ?? [];
+  const rest = line.slice(prefix.length);
+  const [schedule = ''] = (firstFieldPattern.test(rest) ? /^\S+(?:\s+\S+){0,4}/ : /^@\S*/).exec(rest) ?? [];
+  const command = rest.slice(schedule.length).trim();
+  if (schedule === '') return { name, schedule: null, command };
+  // A crontab has a backslash before each percent sign, which cron removes.
+  return { name, schedule: schedule.replace(/\s+/g, ' '), command: command.replaceAll('\\%', '%') };
 }
 
 /** The first run after `afterMs`, in the time zone of this process; infinity if there is none. Both are milliseconds since the epoch. */
@@ -51,9 +67,37 @@ export function findNextRun(schedule: string, afterMs: number): number {
 /** What the local clock shows at this moment, read as UTC. */
 const shownAt = (ms: number): number => ms - new Date(ms).getTimezoneOffset() * minuteMs;
 
+function findNameProblem(name: string): string | null {
+  if (name === 'web') return "is a Procfile's site, and no job: give its command to limpet start";
+  if (name === 'release')
+    return "is a Procfile's step before a release, and would run again and again: give its command to limpet service install --migrate, or to limpet run";
+  if (isOwnLog(name) || /^[nj]\d+$/.test(name)) return `has the name ${name}, which Limpet uses itself: choose another`;
+  return name.length > nameLengthMax ? `has a name of more than ${nameLengthMax} characters: shorten it` : null;
+}
+
+/** The other lines of a crontab or a Procfile would do nothing, or something else than there. */
+function findCommandProblem(command: string): string | null {
+  if (command === '') return 'has no command';
+  if (command.startsWith('#')) return 'is a comment: leave it out';
+  if (/^[\w.-]+:(?:\s|$)/.test(command))
+    return 'has a wrong name: a name comes first, begins with a small letter, and has only small letters, digits, - and _';
+  const rest = command.replace(assignmentsPattern, '');
+  if (rest === '' || /^\w+\s+=(?:\s|$)/.test(command))
+    return "only sets a variable: put that before a job's command, or into --env-file. Limpet sends no mail, and its shell is /bin/sh";
+  if (rest !== command && parseJobLine(rest).schedule !== null)
+    return 'has a variable before its schedule: put it before the command. For another time zone, start Limpet with TZ set';
+  return null;
+}
+
 function findLineProblem(line: string): string | null {
-  const { schedule, command } = parseJobLine(line);
-  if (schedule === null) return null;
+  const { name, schedule, command } = parseJobLine(line);
+  if (!line.startsWith('#') && /[\r\n]/.test(line.replace(new RegExp(quoted, 'gs'), '')))
+    return 'has several lines: give each job by itself, and join the commands of one job with &&';
+  const problem = schedule === null ? null : findScheduleProblem(schedule, command);
+  return (name && findNameProblem(name)) ?? problem ?? findCommandProblem(command);
+}
+
+function findScheduleProblem(schedule: string, command: string): string | null {
   const fields = 'minute, hour, day, month and weekday';
   if (schedule === '@reboot')
     return 'has no time: without a schedule, a job starts with the cluster and runs all the time';
@@ -65,29 +109,40 @@ function findLineProblem(line: string): string | null {
     const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
     return `has a wrong schedule: ${cause}. Give ${fields}, and then the command`;
   }
-  return command === '' ? 'has no command after its schedule' : null;
+  return null;
+}
+
+/** YAML reads `worker: node worker.js` without quotes as a key and its value. */
+function joinNames(item: unknown): unknown {
+  if (typeof item !== 'object' || item === null || Array.isArray(item)) return [item];
+  return Object.entries(item).map(([name, rest]) =>
+    typeof rest === 'string' ? `${name}: ${rest}` : (rest ?? `${name}:`),
+  );
 }
 
 function linesOf(written: unknown): readonly string[] | undefined {
-  const lines: unknown = typeof written === 'string' ? written.split(separator) : written;
-  if (!Array.isArray(lines) || !lines.every((line) => typeof line === 'string' && !line.includes(separator)))
-    return undefined;
-  return lines.map((line: string) => line.trim()).filter((line) => line !== '');
+  const lines = typeof written === 'string' ? written.split(separator) : [written].flat().flatMap(joinNames);
+  if (!lines.every((line): line is string => typeof line === 'string' && !line.includes(separator))) return undefined;
+  return lines.map((line) => line.trim()).filter((line) => line !== '');
 }
 
-const findProblems = (lines: readonly string[]): readonly string[] =>
-  lines.length > jobsMax
-    ? [`there are ${lines.length} jobs, and a cluster runs ${jobsMax} at most`]
-    : lines.flatMap((line, at) => {
-        const problem = lines.indexOf(line) < at ? 'is given twice, but a job runs only once' : findLineProblem(line);
-        return problem === null ? [] : `"${show(line)}" ${problem}`;
-      });
+function findProblems(lines: readonly string[]): readonly string[] {
+  if (lines.length > jobsMax) return [`there are ${lines.length} jobs, and a cluster runs ${jobsMax} at most`];
+  const names = lines.map((line) => parseJobLine(line).name);
+  return lines.flatMap((line, at) => {
+    const name = names[at] ?? null;
+    if (lines.indexOf(line) < at) return `"${show(line)}" is given twice: to run it twice, give it two names`;
+    if (name !== null && names.indexOf(name) < at) return `two jobs have the name ${name}: give each its own`;
+    const problem = findLineProblem(line);
+    return problem === null ? [] : `"${show(line)}" ${problem}`;
+  });
+}
 
 export const jobLines: OptionReader<readonly string[]> = {
   placeholder: '<line>',
   unit: null,
-  allowed: 'a command, or the five fields of a crontab and a command',
-  schema: { type: ['string', 'array'], items: { type: 'string' } },
+  allowed: 'a command, which may follow a name with a colon, and the five fields of a crontab',
+  schema: { type: ['string', 'array', 'object'], items: { type: ['string', 'object'] } },
   repeatable: true,
   separator,
   read(written) {

@@ -1,61 +1,7 @@
 import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { attempt } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { allPids, isDead, parseProcStat, platform, readProcStat } from '@limpet/transport';
 import { namesIn, readText } from './files.ts';
-
-/** The fields of /proc/<pid>/stat that are used (proc(5)). */
-export interface ProcStat {
-  readonly state: string;
-  readonly flags: number;
-  /** Clock ticks since boot at which the process began: with the pid it names one process for ever. */
-  readonly startTime: string;
-  /** Wait status: low seven bits the signal, next byte the exit code. Null where the kernel does not show it. */
-  readonly exitStatus: number | null;
-}
-
-/** PF_EXITING: the kernel has begun to take the process apart; no instruction of it will run again. */
-const exitingFlag = 0x4;
-
-/** Position of a field of proc(5) in what follows the command name, whose closing parenthesis ends field 2. */
-const at = (field: number): number => field - 3;
-
-/**
- * Reads the line of /proc/<pid>/stat, or null when it is malformed. The command name may hold spaces, parentheses and line ends (a process
- * can rename itself), so the fields are counted from the last closing parenthesis.
- */
-export function parseProcStat(text: string): ProcStat | null {
-  const end = text.lastIndexOf(')');
-  if (end < 0) return null;
-  const fields = text
-    .slice(end + 2)
-    .trimEnd()
-    .split(' ');
-  const state = fields[at(3)];
-  const flags = Number(fields[at(9)]);
-  const startTime = fields[at(22)];
-  const status = fields[at(52)];
-  if (state?.length !== 1 || !Number.isInteger(flags) || !startTime) return null;
-  return { state, flags, startTime, exitStatus: status === undefined ? null : Number(status) };
-}
-
-/** The id of the process's session (setsid(2)), from the same line. */
-export const parseSessionOf = (text: string): number => Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[at(6)]);
-
-/** The id of the process's group, from the same line. */
-const parseGroupOf = (text: string): number => Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[at(5)]);
-
-/** The main thread is a zombie, gone, or exiting. */
-export const isDead = (stat: ProcStat): boolean => isGone(stat) || (stat.flags & exitingFlag) !== 0;
-
-/** The main thread has ended for good, so the exit status is final. */
-export const isGone = (stat: ProcStat): boolean => stat.state === 'Z' || stat.state === 'X' || stat.state === 'x';
-
-/** Null when there is no process under that pid, or no /proc. */
-export const readProcStat = (pid: number): ProcStat | null => parseProcStat(readText(`/proc/${pid}/stat`));
-
-/** The pids of all processes; none without /proc. */
-export const allPids = (): readonly number[] => namesIn('/proc').map(Number).filter(Number.isInteger);
 
 /** The start time of a living process; null when there is none under that pid. */
 export function startTimeOf(pid: number): string | null {
@@ -84,13 +30,10 @@ function askStartTime(pid: number): string | null {
 /** Whether a signal or a tracer has stopped the process. Asks `ps` where there is no /proc; false when neither can tell. */
 export async function isStopped(pid: number): Promise<boolean> {
   const isStoppedState = (state = ''): boolean => /^t/i.test(state.trim());
-  try {
-    return isStoppedState(parseProcStat(readFileSync(`/proc/${pid}/stat`, 'latin1'))?.state);
-  } catch {
-    return new Promise<string>((resolve) => {
-      execFile('ps', ['-o', 'state=', '-p', String(pid)], { timeout: psMsMax }, (_, state) => resolve(state));
-    }).then(isStoppedState, () => false);
-  }
+  if (platform.hasProc) return isStoppedState(readProcStat(pid)?.state);
+  return new Promise<string>((resolve) => {
+    execFile('ps', ['-o', 'state=', '-p', String(pid)], { timeout: psMsMax }, (_, state) => resolve(state));
+  }).then(isStoppedState, () => false);
 }
 
 /** A thread that waits for a slow disk stops only afterwards, and is not waited for longer. */
@@ -102,9 +45,7 @@ export function whilePaused(leaders: readonly number[], act: () => void): void {
   const isHalted = (path: string): boolean => /^[TtZXx]/.test(parseProcStat(readText(path))?.state ?? 'X');
   const running = leaders.filter((pid) => !/^t/i.test(readProcStat(pid)?.state ?? ''));
   const members =
-    running.length === 0
-      ? []
-      : allPids().filter((pid) => running.includes(parseGroupOf(readText(`/proc/${pid}/stat`))));
+    running.length === 0 ? [] : allPids().filter((pid) => running.includes(readProcStat(pid)?.group ?? 0));
   const haveHalted = (): boolean =>
     members.every((pid) =>
       namesIn(`/proc/${pid}/task`).every((thread) => isHalted(`/proc/${pid}/task/${thread}/stat`)),

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { Pace } from '@limpet/transport';
+import { isDead, Pace, parseProcStat } from '@limpet/transport';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { isAlive, isDead, parseProcStat, startTimeOf } from '../base/proc.ts';
+import { isAlive, startTimeOf } from '../base/proc.ts';
 import {
   classifyCause,
   DeathWatch,
@@ -40,7 +40,7 @@ describe('proc stat', () => {
 
   test('parses the fields after a name with spaces and parentheses', () => {
     const stat = parseProcStat(line('a) Z 1 (b', 'S', 4194304, 9));
-    expect(stat).toEqual({ state: 'S', flags: 4194304, startTime: '9001', exitStatus: 9 });
+    expect(stat).toMatchObject({ state: 'S', parent: 1, group: 41, flags: 4194304, startTime: '9001', exitStatus: 9 });
   });
 
   test('returns null for a malformed line', () => {

@@ -109,7 +109,7 @@ export class Jobs {
       startedAt,
     });
     if (running === null) {
-      const ending = findGroup(run)?.end(isStopping ? null : options.killSignal, options.ownEndMs);
+      const ending = findGroup(run)?.end(options.killSignal, options.ownEndMs, isStopping);
       run.isStopping = true;
       this.#liveOf(job).ended = Promise.resolve(ending).then(() => this.#onEnd(job, 'unknown', false));
       return;

@@ -1,8 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { platform } from '@limpet/transport';
+import { platform, readProcStat } from '@limpet/transport';
 import { expect, onTestFinished, test } from 'vitest';
-import { readProcStat } from '../base/proc.ts';
 import { DeathWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { RunningChild } from './running-child.ts';

@@ -1,6 +1,6 @@
 import { attempt } from '@limpet/core';
+import { allPids, isDead, readProcStat } from '@limpet/transport';
 import { readText } from '../base/files.ts';
-import { allPids, isDead, readProcStat } from '../base/proc.ts';
 import { isRole, type PreviousProcessTable, type ProcessEntry, readTable } from './process-table.ts';
 import { isCopy, type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
 

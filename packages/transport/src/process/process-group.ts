@@ -1,8 +1,9 @@
 import { spawnSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { attempt, type ProcessUsage } from '@limpet/core';
 import { platform } from './platform.ts';
+import { allPids, isGone, readProcStat } from './proc.ts';
 import { readOrNull } from './resources.ts';
 
 /** What the processes of a group use together. Memory that they share counts for each of them. */
@@ -10,76 +11,119 @@ export type GroupUsage = Pick<ProcessUsage, 'cpuMs' | 'memoryBytes'>;
 
 interface GroupMember {
   readonly pid: number;
+  /** Tells it from a later process with its pid. */
+  readonly key: string;
+  readonly parent: number;
+  readonly group: number;
   /** With that of the children which it has waited for. */
   readonly cpuMs: number;
   readonly memoryBytes: number;
   readonly commandLine: string;
-  /** It has left the group, and is known by its mark. */
-  readonly hasLeft?: boolean;
 }
 
 /** The variable by which the descendants of a command are known after they have left its group, as daemons do. */
 export const groupMarkName = 'LIMPET_PROCESS_GROUP';
 
 const pollMs = 10;
+/** The time to save for a process that gets its signal only when the limit is over. */
+const lateMs = 1_000;
 /** The kernel may take a moment to free a large heap. A process that is stuck in it for longer is not waited for. */
 const killedMsMax = 5_000;
-/** USER_HZ is 100 on every architecture that Node runs on. */
-const tickMs = 10;
 
-/** These pass SIGTERM and SIGINT on to their script, and end with it. npm replaces its command line with `npm start`. */
-const runnerPattern = /^(?:\S*node )?(?:\S*\/)?(?:npm|pnpm|yarn)(?:-cli|-[\d.]+)?(?:\.c?js)?(?: |$)/;
+/**
+ * These end with their child, and would pass a signal on a second time, or to its whole pool. npm replaces its command line with
+ * `npm start`.
+ */
+const runnerPattern = /^(?:\S*node )?(?:\S*\/)?(?:npm|pnpm|yarn|timeout)(?:-cli|-[\d.]+)?(?:\.[cm]?js)?(?: |$)/;
+/** A shell passes no signal on. It needs one itself, or it would go on with its next command. */
+const shellPattern = /^(?:\S*\/)?(?:a|ba|da|z)?sh(?: |$)/;
 
-/** The living processes of a process group, without the process that asks. Its leader may have ended. */
+/**
+ * The living processes of a process group, without the process that asks. Its leader may have ended. With a mark, and where there is /proc,
+ * it also has the processes with that mark, and the descendants of all.
+ */
 export class ProcessGroup {
-  readonly #id: number;
+  readonly #id: number | null;
   readonly #mark: string | undefined;
-  /** Processes that were in other groups at the last measurement, and need not be read again. */
+  readonly #otherMarks: readonly string[];
+  /** Processes that were no members at the last look. Only a look that must miss none reads them again. */
   #outsiders: ReadonlySet<number> = new Set();
+  /** The members at the last look. php-fpm leaves the group and overwrites its variables, so nothing shows it once its parent has ended. */
+  #known: ReadonlySet<string> = new Set();
+  /** Null until it is asked to end. */
+  #signal: NodeJS.Signals | null = null;
+  readonly #signalled = new Set<string>();
   #lastCpuMs = 0;
   #cpuMs = 0;
 
-  /** `id`: the pid of its leader. `mark`: processes with this value of `groupMarkName` belong to it too, where there is /proc. */
-  constructor(id: number, mark?: string) {
+  /**
+   * `id`: the pid of its leader, or null to go by the mark alone. `mark`: a value of `groupMarkName`. The mark `a` includes `a/1` and
+   * `a/2`, unless they are among `otherMarks`.
+   */
+  constructor(id: number | null, mark?: string, otherMarks: readonly string[] = []) {
     // To `kill`, the groups 0 and 1 mean this process's group and all processes.
-    if (!Number.isInteger(id) || id <= 1) throw new Error(`broken invariant: ${id} is no process group`);
+    if (id !== null && !(Number.isInteger(id) && id > 1))
+      throw new Error(`broken invariant: ${id} is no process group`);
     this.#id = id;
     this.#mark = mark;
+    this.#otherMarks = otherMarks;
   }
 
   get pids(): readonly number[] {
-    return this.#read().members.map(({ pid }) => pid);
+    return this.#read().map(({ pid }) => pid);
   }
 
   /** Whether a process has its mark. Without a leader, only that shows that the id has not gone to another group. */
   get isMarked(): boolean {
-    return this.pids.some((pid) => hasMark(pid, this.#mark));
+    return this.pids.some((pid) => this.#hasMark(pid));
   }
 
   /** Sends the signal to every process. */
   signal(signal: NodeJS.Signals): void {
-    const isOwn = this.#id === process.pid;
-    if (!isOwn) send(-this.#id, signal);
-    if (!isOwn && this.#mark === undefined) return;
-    for (const { pid, hasLeft } of this.#read().members) if (isOwn || hasLeft) send(pid, signal);
+    const id = this.#id === process.pid ? null : this.#id;
+    // Read first, because a descendant is known by its living parent.
+    const others = id !== null && this.#mark === undefined ? [] : this.#read().filter(({ group }) => group !== id);
+    if (id !== null) send(-id, signal);
+    for (const { pid } of others) send(pid, signal);
   }
 
-  /** Sends the signal so that a program below `npm start` gets it once, and not from npm too. */
-  askToEnd(signal: NodeJS.Signals): void {
-    const { members } = this.#read();
-    const programs = members.filter(({ commandLine }) => !runnerPattern.test(commandLine));
-    if (programs.length === members.length || programs.length === 0) this.signal(signal);
-    else for (const { pid } of programs) send(pid, signal);
+  /**
+   * Sends the signal once to the programs at the top, through shells and runners. `untilEmpty` sends it to a child that has outlived its
+   * parent, so a pool finishes its task. SIGINT goes to all at once, as from a terminal, because a shell ignores it while it waits.
+   * `wasAsked`: another process has done this before, and a second signal makes many programs exit at once.
+   */
+  askToEnd(signal: NodeJS.Signals, wasAsked = false): void {
+    if (this.#signal !== null) return;
+    this.#signal = signal;
+    const members = this.#read();
+    const due = signal === 'SIGINT' ? members : findTop(members);
+    if (wasAsked) for (const { key } of due) this.#signalled.add(key);
+    else this.#ask(due, members);
+  }
+
+  /** Signals those of `due` that have had no signal, and returns whether there were any. */
+  #ask(due: readonly GroupMember[], members: readonly GroupMember[]): boolean {
+    const endsWithChild = ({ pid, commandLine }: GroupMember): boolean =>
+      runnerPattern.test(commandLine) && members.some(({ parent }) => parent === pid);
+    const fresh = due.filter((member) => !this.#signalled.has(member.key) && !endsWithChild(member));
+    if (this.#signal === null) return false;
+    for (const { pid, key } of fresh) {
+      this.#signalled.add(key);
+      send(pid, this.#signal);
+    }
+    return fresh.length > 0;
   }
 
   /** Resolves with true when no process is left, or with false after `limitMs`. */
   async untilEmpty(limitMs: number): Promise<boolean> {
     const untilMs = performance.now() + limitMs;
-    for (let outsiders: ReadonlySet<number> = new Set(); ; await sleep(pollMs)) {
-      const found = this.#read(outsiders);
-      if (found.members.length === 0) return true;
+    for (; ; await sleep(pollMs)) {
+      const quick = this.#read(this.#outsiders);
+      // The last one may have forked and ended between the listing and its reading.
+      const members = quick.length > 0 ? quick : this.#read();
+      if (members.length === 0) return true;
+      if (this.#signal !== null) this.#ask(findTop(members), members);
       if (performance.now() >= untilMs) return false;
-      outsiders = found.outsiders;
     }
   }
 
@@ -92,75 +136,102 @@ export class ProcessGroup {
   }
 
   /**
-   * Asks all to end, and kills what is left after `limitMs`. Resolves when all have gone, with false if it had to kill. `signal` is null if
-   * they have been asked before: a second signal makes many programs exit at once.
+   * Asks all to end, as `askToEnd` does. After `limitMs`, those that have had no signal get it and a second, and the rest is killed. Resolves
+   * when all have gone, with false if that took longer than `limitMs`.
    */
-  async end(signal: NodeJS.Signals | null, limitMs: number): Promise<boolean> {
-    if (signal !== null) this.askToEnd(signal);
+  async end(signal: NodeJS.Signals, limitMs: number, wasAsked = false): Promise<boolean> {
+    this.askToEnd(signal, wasAsked);
     if (await this.untilEmpty(limitMs)) return true;
+    const members = this.#read();
+    if (this.#ask(members, members)) await this.untilEmpty(lateMs);
     await this.kill();
     return false;
   }
 
   /** The CPU time never falls, although a process whose parent has ended takes its own along. */
   measure(): GroupUsage {
-    const { members, outsiders } = this.#read(this.#outsiders);
-    this.#outsiders = outsiders;
+    const members = this.#read(this.#outsiders);
     const cpuMs = members.reduce((sum, member) => sum + member.cpuMs, 0);
     this.#cpuMs += Math.max(0, cpuMs - this.#lastCpuMs);
     this.#lastCpuMs = cpuMs;
     return { cpuMs: this.#cpuMs, memoryBytes: members.reduce((sum, member) => sum + member.memoryBytes, 0) };
   }
 
-  #read(known: ReadonlySet<number> = new Set()): { members: readonly GroupMember[]; outsiders: ReadonlySet<number> } {
-    const members: GroupMember[] = [];
-    const outsiders = new Set<number>();
+  #hasMark(pid: number): boolean {
+    if (this.#mark === undefined) return false;
+    const mark = markPattern.exec(readOrNull(`/proc/${pid}/environ`) ?? '')?.[1];
+    return mark !== undefined && `${mark}/`.startsWith(`${this.#mark}/`) && !this.#otherMarks.includes(mark);
+  }
+
+  #read(skipped: ReadonlySet<number> = new Set()): readonly GroupMember[] {
+    const id = this.#id;
     // This test is quick, but it counts zombies, which stay for ever in a container that has no init.
-    if (this.#mark === undefined && !send(-this.#id, 0)) return { members, outsiders };
-    if (!platform.hasProc) return { members: askPs(this.#id), outsiders };
-    for (const pid of attempt(() => readdirSync('/proc'), []).map(Number)) {
-      if (!Number.isInteger(pid) || pid === process.pid) continue;
-      const member = known.has(pid) ? 'outside' : readMember(pid, this.#id, this.#mark);
-      if (member === 'outside') outsiders.add(pid);
-      else if (member !== 'gone') members.push(member);
+    if (this.#mark === undefined && (id === null || !send(-id, 0))) return [];
+    if (!platform.hasProc) return id === null ? [] : askPs(id);
+    const pids = allPids().filter((pid) => pid !== process.pid);
+    const living = pids.flatMap((pid) => {
+      const stat = skipped.has(pid) ? null : readProcStat(pid);
+      // The first thread is a zombie while the others still hold the process's files and ports.
+      return stat === null || (isGone(stat) && stat.threads <= 1)
+        ? []
+        : { ...stat, pid, key: `${pid} ${stat.startTime}` };
+    });
+    const found = new Set(
+      living.filter(({ pid, key, group }) => group === id || this.#known.has(key) || this.#hasMark(pid)),
+    );
+    if (this.#mark !== undefined) {
+      // The loop also visits what it adds.
+      for (const { pid } of found) for (const other of living) if (other.parent === pid) found.add(other);
+      this.#known = new Set([...found].map(({ key }) => key));
     }
-    return { members, outsiders };
+    const outsiders = new Set(pids);
+    for (const { pid } of found) outsiders.delete(pid);
+    this.#outsiders = outsiders;
+    return [...found].map(({ pid, key, parent, group, cpuMs, childrenCpuMs }) => ({
+      pid,
+      key,
+      parent,
+      group,
+      cpuMs: cpuMs + childrenCpuMs,
+      memoryBytes: Number(/^VmRSS:\s+(\d+)/m.exec(readOrNull(`/proc/${pid}/status`) ?? '')?.[1] ?? 0) * 1024,
+      commandLine: (readOrNull(`/proc/${pid}/cmdline`) ?? '').replaceAll('\0', ' '),
+    }));
   }
 }
+
+const markPattern = new RegExp(`(?:^|\0)${groupMarkName}=([^\0]*)`);
 
 const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
   attempt(() => process.kill(target, signal), false);
 
-const hasMark = (pid: number, mark: string | undefined): boolean =>
-  mark !== undefined && readOrNull(`/proc/${pid}/environ`)?.includes(`${groupMarkName}=${mark}\0`) === true;
-
-function readMember(pid: number, group: number, mark: string | undefined): GroupMember | 'outside' | 'gone' {
-  const stat = readOrNull(`/proc/${pid}/stat`);
-  if (stat === null) return 'gone';
-  // The command's name, which is field 2 of proc(5), may hold blanks and parentheses.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const field = (number: number): number => Number(fields[number - 3]);
-  const hasLeft = field(5) !== group;
-  if (hasLeft && !hasMark(pid, mark)) return 'outside';
-  // The first thread is a zombie while the others still hold the process's files and ports.
-  if (/[ZX]/i.test(fields[0] ?? '') && field(20) <= 1) return 'gone';
-  return {
-    pid,
-    hasLeft,
-    cpuMs: (field(14) + field(15) + field(16) + field(17)) * tickMs,
-    memoryBytes: Number(/^VmRSS:\s+(\d+)/m.exec(readOrNull(`/proc/${pid}/status`) ?? '')?.[1] ?? 0) * 1024,
-    commandLine: (readOrNull(`/proc/${pid}/cmdline`) ?? '').replaceAll('\0', ' '),
+/** Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it. */
+function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
+  const isTop = ({ parent }: GroupMember): boolean => {
+    const above = members.find(({ pid }) => pid === parent);
+    return !above || ([runnerPattern, shellPattern].some((one) => one.test(above.commandLine)) && isTop(above));
   };
+  const top = members.filter(isTop);
+  const fileOf = (pid: number, fd: number): string => attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), '');
+  const pipes = top.map(({ pid }) => fileOf(pid, 1)).filter((name) => name.startsWith('pipe:'));
+  return top.filter(({ pid }) => !pipes.includes(fileOf(pid, 0)));
 }
 
 function askPs(group: number): readonly GroupMember[] {
-  const columns = ['pid', 'pgid', 'state', 'rss', 'time', 'command'].flatMap((name) => ['-o', `${name}=`]);
+  const columns = ['pid', 'ppid', 'pgid', 'state', 'rss', 'time', 'command'].flatMap((name) => ['-o', `${name}=`]);
   const ps = spawnSync('/bin/ps', ['-A', ...columns], { env: { LC_ALL: 'C' }, encoding: 'latin1' });
   return (ps.stdout ?? '').split('\n').flatMap((line) => {
-    const [id, pgid, state = '', kib, time = '', ...words] = line.trim().split(/\s+/);
-    const pid = Number(id);
+    const [key = '', ppid, pgid, state = '', kib, time = '', ...words] = line.trim().split(/\s+/);
+    const pid = Number(key);
     if (Number(pgid) !== group || state.startsWith('Z') || pid === process.pid || pid === ps.pid) return [];
-    const seconds = time.split(':').reduce((sum, part) => sum * 60 + (Number(part) || 0), 0);
-    return [{ pid, cpuMs: seconds * 1_000, memoryBytes: Number(kib) * 1024, commandLine: words.join(' ') }];
+    const cpuMs = time.split(':').reduce((sum, part) => sum * 60 + (Number(part) || 0), 0) * 1_000;
+    return {
+      pid,
+      key,
+      parent: Number(ppid),
+      group,
+      cpuMs,
+      memoryBytes: Number(kib) * 1024,
+      commandLine: words.join(' '),
+    };
   });
 }

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release } from 'node:os';
+import { readProcStat } from '@limpet/transport';
 import { type ProcessRole, type RunningProcess, roles } from './setup.ts';
 
 export interface Machine {
@@ -23,9 +24,6 @@ interface RoleUsage {
 
 export type UsageByRole = Readonly<Record<ProcessRole, RoleUsage>>;
 
-/** Length of a clock tick in /proc, on every Linux that Node supports. */
-const tickMs = 10;
-
 /** Returns null on systems without /proc. */
 export function readUsage(processes: readonly RunningProcess[]): UsageByRole | null {
   try {
@@ -43,10 +41,7 @@ export function readUsage(processes: readonly RunningProcess[]): UsageByRole | n
 const nothing: RoleUsage = { cpuMs: 0, memoryBytes: 0 };
 
 function useOf(pid: number): RoleUsage {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-  // The process name in parentheses may contain any character, so fields are counted after it.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return { cpuMs: (Number(fields[11]) + Number(fields[12])) * tickMs, memoryBytes: memoryOf(pid) };
+  return { cpuMs: readProcStat(pid)?.cpuMs ?? 0, memoryBytes: memoryOf(pid) };
 }
 
 /** PSS divides shared pages among their processes, so Node's own code is not counted once per node. */

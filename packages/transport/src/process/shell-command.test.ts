@@ -1,0 +1,131 @@
+import { once } from 'node:events';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { platform } from './platform.ts';
+import { ProcessGroup } from './process-group.ts';
+import { createMark, ShellCommand, type ShellOptions } from './shell-command.ts';
+
+const files = {
+  /** Notes each signal, and ends a while after the first, unless it is stubborn. */
+  'program.cjs': `
+const fs = require('node:fs');
+globalThis.held = Buffer.alloc(64 << 20, 1);
+const save = () => { fs.writeSync(1, 'saves'); fs.appendFileSync('notes', 'saved'); process.exit(); };
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => {
+  fs.appendFileSync('notes', 'signal ');
+  if (process.argv[2] !== 'stubborn') setTimeout(save, 200);
+});
+setInterval(() => {}, 1000);
+console.log('runs');`,
+  /** Passes no signal on. After one, it waits for its child, lets that finish a task, or leaves it. */
+  'parent.cjs': `
+const way = process.argv[2];
+const child = require('node:child_process').spawn('node', ['program.cjs'], { stdio: 'inherit', ...(way === 'hides' && { detached: true, env: { PATH: process.env.PATH } }) });
+process.on('SIGINT', () => {}).on('SIGTERM', () => {
+  if (way === 'finishes') setTimeout(() => child.kill('SIGKILL'), 200);
+  else if (way !== 'waits') process.exit();
+});`,
+};
+
+function start(line: string, options: Partial<ShellOptions> = {}, script = '') {
+  const cwd = mkdtempSync(join(tmpdir(), 'limpet-command-'));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts: { start: script } }));
+  mkdirSync(join(cwd, 'node_modules/.bin'), { recursive: true });
+  writeFileSync(join(cwd, 'node_modules/.bin/greet'), '#!/bin/sh\necho "hello $PYTHONUNBUFFERED"', { mode: 0o755 });
+  const command = new ShellCommand(line, { cwd, env: process.env, ...options });
+  onTestFinished(() => command.kill().then(() => rmSync(cwd, { recursive: true })));
+  const notes = (): string => (existsSync(join(cwd, 'notes')) ? readFileSync(join(cwd, 'notes'), 'utf8') : '');
+  const stdout = command.shell.stdout as Readable;
+  return { command, notes, printed: once(stdout, 'data').then(String) };
+}
+
+async function expectOneSignal(line: string, script = '', signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+  const { command, notes, printed } = start(line, {}, script);
+  await printed;
+  expect(await command.end(signal, 60_000)).toBe(true);
+  expect([notes(), command.pids]).toEqual(['signal saved', []]);
+}
+
+describe('a shell command', () => {
+  test.each([
+    [undefined, 'hello 1\n'],
+    ['', 'hello \n'],
+  ])("finds the programs of the app's packages, and keeps a PYTHONUNBUFFERED of %j", async (PYTHONUNBUFFERED, text) => {
+    expect(await start('greet', { env: { PYTHONUNBUFFERED } }).printed).toBe(text);
+  });
+
+  test.each([
+    ['exit 3', { code: 3, signal: null }],
+    ['kill -KILL $$', { code: 137, signal: 'SIGKILL' }],
+    ['sh -c "kill -TERM \\$\\$"; exit $?', { code: 143, signal: 'SIGTERM' }],
+  ])('reports the end of %j as a shell does', async (line, exit) => {
+    expect(await start(line).command.exited).toEqual(exit);
+  });
+
+  test('says why it cannot be started', async () => {
+    await expect(new ShellCommand('true', { cwd: '/no/such/folder', env: {} }).exited).rejects.toThrow('ENOENT');
+  });
+
+  test('adds up what its processes use, and keeps the CPU time of those that have gone', async () => {
+    const { command, printed } = start('node program.cjs; true');
+    await printed;
+    const { cpuMs, memoryBytes } = command.measure();
+    expect(memoryBytes).toBeGreaterThan(64 << 20);
+    await command.kill();
+    expect(command.measure()).toEqual({ cpuMs, memoryBytes: 0 });
+  });
+
+  test.skipIf(!platform.hasProc)('is found by its mark, or by the first part of that (needs /proc)', async () => {
+    const mark = createMark();
+    const runs = [1, 10].map((run) => start('echo $$; exec sleep 60', { mark: `${mark}/${run}`, detached: false }));
+    const pids = (await Promise.all(runs.map(({ printed }) => printed))).map(Number);
+    expect(new ProcessGroup(null, `${mark}/1`).pids).toEqual([pids[0]]);
+    expect(new ProcessGroup(null, mark).pids.toSorted()).toEqual(pids.toSorted());
+    expect(new ProcessGroup(null, mark, [`${mark}/1`]).pids).toEqual([pids[1]]);
+  });
+});
+
+describe('the end of a shell command', () => {
+  test.each([
+    ['a shell that has ended', 'node program.cjs &', ''],
+    ['a shell with a trap', 'trap : TERM; node program.cjs', ''],
+    ['npm and a shell', 'npm start --silent', 'node program.cjs; true'],
+    ['npm, which passes signals on', 'npm start --silent', 'exec node program.cjs'],
+    ['a parent that it outlives', 'node parent.cjs leaves', ''],
+  ])('gives a program below %s one signal, and waits until it has saved', (_, line, script) =>
+    expectOneSignal(line, script),
+  );
+
+  test.skipIf(!platform.hasProc).each([
+    ['is below timeout', 'timeout 1h node program.cjs; true'],
+    ['has left the group and its parent', 'setsid node program.cjs &'],
+    ['has left the group and dropped its variables', 'node parent.cjs hides'],
+    ['writes to a pipe', 'node program.cjs | cat'],
+  ])('does the same for a program that %s (needs /proc)', (_, line) => expectOneSignal(line));
+
+  test('sends SIGINT to all at once', () => expectOneSignal('node parent.cjs waits', '', 'SIGINT'));
+
+  test('leaves a child to its parent, which lets it finish its task', async () => {
+    const { command, notes, printed } = start('node parent.cjs finishes');
+    await printed;
+    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, '']);
+  });
+
+  test('signals a child whose parent passes nothing on when the time is over', async () => {
+    const { command, notes, printed } = start('node parent.cjs waits');
+    await printed;
+    expect(await command.end('SIGTERM', 50)).toBe(false);
+    expect(notes()).toMatch(/^signal /);
+  });
+
+  test('sends no second signal if another process has asked for it, and kills what is left in the end', async () => {
+    const { command, notes, printed } = start('node program.cjs stubborn; true');
+    await printed;
+    expect(await command.end('SIGTERM', 200, true)).toBe(false);
+    expect([notes(), command.pids]).toEqual(['', []]);
+  });
+});
