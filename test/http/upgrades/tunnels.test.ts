@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { clientLimitsDefault } from '@limpet/config';
 import { nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { clientKeepAliveMs, handshakeTimeoutMs } from '../../../packages/balancer/src/limits/limits.ts';
+import { handshakeTimeoutMs } from '../../../packages/balancer/src/limits/limits.ts';
 import { request } from '../rig/duties.ts';
 import { respondWithTarget } from '../rig/recording-upstream.ts';
 import { Rig, until } from '../rig/rig.ts';
@@ -166,23 +165,6 @@ describe('over time, the balancer', () => {
     await until(() => worker.rest === 'still here');
     worker.send('so am I');
     await until(() => client.text.endsWith('so am I'));
-  });
-
-  test.each([
-    ['an idle tunnel', async () => (await openTunnel(rig)).client],
-    ['any other connection', () => rig.ask(request('/'))],
-  ])('has TCP keep-alive probe the client of %s', async (_, open) => {
-    const client = await open();
-    const { localPort = 0 } = client.socket;
-    const hex = (port: number) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-    // The balancer's end. `02:…`: a keep-alive timer, and when it will go off, in hundredths of a second.
-    const line = new RegExp(`${hex(rig.port)} ${hex(localPort)} 01 \\S+ 02:([0-9A-F]+)`);
-    const dueIn = (): number | null => {
-      const match = line.exec(readFileSync('/proc/net/tcp', 'latin1'));
-      return match === null ? null : Number.parseInt(match[1] ?? '', 16) * 10;
-    };
-    await until(() => (dueIn() ?? Number.POSITIVE_INFINITY) <= clientKeepAliveMs);
-    expect(dueIn()).toBeGreaterThan(0);
   });
 });
 

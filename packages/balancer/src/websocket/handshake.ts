@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
 import { InputTimeout } from '@limpet/transport';
 import httpProxy from 'http-proxy';
+import { probeClient } from '../connection/client-probes.ts';
 import { closeWhenQuiet, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
@@ -196,6 +197,7 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
  * app. TCP keep-alive detects lost clients.
  */
 function keepTunnel(client: Socket, upstream: Socket, closed: () => void): void {
+  probeClient(client);
   let isBounded = false;
   const bound = (): void => {
     if (isBounded) return;
