@@ -61,7 +61,7 @@ const clients: Readonly<Record<string, Begin>> = {
     const stream = session.request({ ':method': 'POST', ':path': path, ...lengthOf(bytes) });
     stream.on('error', () => {}).write(first);
     const [[fields]] = await Promise.all([once(stream, 'response'), once(stream.resume(), 'end')]);
-    const cookie = fields['set-cookie'].map((line: string) => line.split(';')[0]).join('; ');
+    const cookie = fields['set-cookie']?.map((line: string) => line.split(';')[0]).join('; ') ?? '';
     // A reset would discard what the kernel has not delivered yet.
     const leave = (): void => void (stream.closed ? session.close() : socket.destroy());
     return { stream, status: fields[':status'], cookie, leave };
@@ -115,6 +115,27 @@ describe('an app that responds first', () => {
     expect(await endOf(name)).toBe(digestOf(body));
   });
 
+  test.each(['pipeline', 'lines', 'again'])('outlives a cancelled upload that it reads carelessly: %s', async (how) => {
+    const [name, before] = [randomUUID(), (await cluster.status()).nodes[0]?.pid];
+    (await clients['HTTP/1.1']?.(`/careless/${how}/${name}`, randomBytes(100_000), 5_000_000))?.leave();
+    expect(await endOf(name)).toBe(before);
+  });
+
+  test.each([
+    [72_000, 7_500, 5_000_000],
+    [100, 3_000, 'ECONNRESET'],
+  ])("may pause as its server's keepAliveTimeout of %i ms allows", async (keepAliveMs, pauseMs, expected) => {
+    await get(`/keep-alive/${keepAliveMs}`);
+    onTestFinished(async () => void (await get('/keep-alive/5000')));
+    const ends = ['HTTP/1.1', 'HTTP/2'].map(async (protocol) => {
+      const name = randomUUID();
+      const upload = await clients[protocol]?.(`/paused/${name}?pauseMs=${pauseMs}`, Buffer.alloc(1_000), 5_000_000);
+      upload?.stream.end(Buffer.alloc(4_999_000));
+      return endOf(name);
+    });
+    expect(await Promise.all(ends)).toEqual([expected, expected]);
+  });
+
   test('gets all through a restart, which waits for the body', async () => {
     const [file, body] = [join(temporaryFolder(), 'end'), randomBytes(900_000)];
     const upload = await clients['HTTP/1.1']?.(
@@ -163,6 +184,7 @@ describe('an app that stops reading a body', () => {
   test.each([
     ['/unread', 401],
     ['/stop/413', 413],
+    ['/read/refused?status=413', 413],
   ])('at %s has the rest declined in HTTP/2', async (path, status) => {
     const session = connectHttp2(port);
     onTestFinished(() => session.destroy());

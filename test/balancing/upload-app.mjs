@@ -1,7 +1,10 @@
 // Responds to each POST before it has read the body. `GET /seen/<name>` tells what has become of that body.
 import { createHash } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import session from 'express-session';
 
@@ -51,5 +54,35 @@ app.post('/refuse/:status/:how', (req, res) => {
   req.socket.on('close', () => setImmediate(() => seen.set(req.query.name, 'closed')));
 });
 
+// Under node, none of these gets an error once it has responded. Express 4 does not catch what a handler rejects with.
+const discard = () => new Writable({ write: (_chunk, _encoding, done) => done() });
+const carelessReaders = {
+  pipeline: (req) => pipeline(req, discard()),
+  lines: (req) => createInterface({ input: req }).on('line', () => {}),
+  again: (req, res) => pipeline(req, discard()).catch(() => res.status(500).json('failed')),
+};
+app.post('/careless/:how/:name', (req, res) => {
+  carelessReaders[req.params.how](req, res);
+  req.socket.on('close', () => setTimeout(() => seen.set(req.params.name, process.pid), 20));
+  res.status(202).end();
+});
+
+app.post('/paused/:name', async (req, res) => {
+  let bytes = 0;
+  try {
+    for await (const chunk of req) {
+      if (bytes === 0) await sleep(Number(req.query.pauseMs), res.status(202).end());
+      bytes += chunk.length;
+    }
+    seen.set(req.params.name, bytes);
+  } catch ({ code }) {
+    seen.set(req.params.name, code);
+  }
+});
+app.get('/keep-alive/:ms', (req, res) => {
+  server.keepAliveTimeout = Number(req.params.ms);
+  res.json(true);
+});
+
 app.post('/unread', (_, res) => res.status(401).end('who?'));
-app.listen(process.env.PORT);
+const server = app.listen(process.env.PORT);

@@ -18,6 +18,10 @@ export interface RelayWorker {
   fail(error: LimpetError): void;
   /** Gives a request that the command has not got back to the balancer. With `mayRetry`, that sends it again, whatever its method. */
   giveBack(req: IncomingMessage, mayRetry: boolean): void;
+  /** Whether the balancer sends this request again, after an attempt that may have run. */
+  isRetry(req: IncomingMessage): boolean;
+  /** Ends a request that has run and got no response. The balancer responds with 502, and does not send it again. */
+  failRequest(req: IncomingMessage): void;
   /** At a planned end, `end` is called after the last request. The worker exits when it resolves. */
   onPlannedEnd(end: (signal: KillSignal, limitMs: number) => Promise<void>): void;
   /** Ends the worker as the command has ended. The requests that still run are the suspects of a crash. */
@@ -29,7 +33,7 @@ export async function startRelayWorker(): Promise<RelayWorker> {
   const run = consumeIdentity(process.env);
   if (run?.command === undefined) throw new Error('only limpet start --as-is runs the relay');
   enableCompileCache(run.compileCache);
-  const [{ startWorker }, { refuseRequest }] = await Promise.all([
+  const [{ startWorker }, { isRetry, refuseRequest }] = await Promise.all([
     import('./start.ts'),
     import('./admission/worker-request.ts'),
   ]);
@@ -47,6 +51,8 @@ export async function startRelayWorker(): Promise<RelayWorker> {
       setImmediate(() => process.exit(1));
     },
     giveBack: (req, mayRetry) => refuseRequest(req, { status: mayRetry ? 421 : 503, verdict: 'not-executed' }),
+    isRetry,
+    failRequest: (req) => refuseRequest(req, { status: 502, verdict: 'unknown' }),
     onPlannedEnd(end) {
       stopper.endCommand = end;
     },

@@ -4,10 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
 import { platform } from '@limpet/transport';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
-import { type Listener, readListeners, readOpenFiles } from './listeners.ts';
+import { isAccepted, type Listener, readListeners, readOpenFiles } from './listeners.ts';
 
 const loopbacks = ['127.0.0.1', '::1'] as const;
 const pollMs = 25;
+/** Reading the kernel's table of connections is slow on a busy machine. */
+const acceptPollMs = 250;
 /** How often a start looks for a command that listens elsewhere. A server may open another port shortly before its own. */
 const explainEveryMs = 3_000;
 
@@ -52,6 +54,24 @@ export class CommandPort {
       this.#opening = null;
     });
     return this.#opening;
+  }
+
+  /** Call at the start. An open port proves too little: gunicorn opens it before it loads the app, and the kernel takes connections meanwhile. */
+  async untilServed(): Promise<void> {
+    do await this.untilOpen();
+    while (platform.hasProc && !(await this.#isServed()));
+  }
+
+  /** Waits until the server has accepted a connection, or has closed its port. Nothing is sent, so no code of the app runs. */
+  async #isServed(): Promise<boolean> {
+    const host = this.host ?? '';
+    const socket = connect({ host, port: this.number }).on('error', () => {});
+    const closed = new Promise((resolve) => socket.resume().end().once('close', resolve));
+    // Most servers close a connection that has ended. For the others, the kernel is asked.
+    do await Promise.race([closed, sleep(acceptPollMs)]);
+    while (!socket.destroyed && !isAccepted(this.number, socket.localPort ?? 0));
+    // A port that closes resets the connections that wait, and so do some servers at each close.
+    return socket.destroy().errored === null || accepts(host, this.number);
   }
 
   async #poll(): Promise<void> {

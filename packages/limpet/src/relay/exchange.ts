@@ -32,6 +32,8 @@ export interface ExchangeContext {
   /** The request has its connection, or needs none any more. */
   forget(request: UnsentRequest): void;
   giveBack(req: IncomingMessage, mayRetry: boolean): void;
+  isRetry(req: IncomingMessage): boolean;
+  failRequest(req: IncomingMessage): void;
   /** Calls `cut` unless the command turns out to have died. */
   afterBreak(cut: () => void): void;
 }
@@ -44,7 +46,8 @@ const noBytes = Buffer.alloc(0);
  * One request on its way to the command, and its response on the way back. Both bodies stream, each until its own end.
  *
  * The command may close an idle connection at any moment, and nothing then tells whether it has read a request. So only a request that may
- * run twice is sent over a used connection, and over a new one if that breaks.
+ * run twice is sent over a used connection, and over a new one if that breaks. That is its one retry, so the balancer's own retry gets a new
+ * connection at once.
  */
 export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
   readonly #context: ExchangeContext;
@@ -62,7 +65,8 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
   #isBodyWhole: boolean;
   /** It was sent over a used connection, from which no response has come yet. */
   #isOnUsed = false;
-  #wasSent = false;
+  /** How often the command may have got it. */
+  #sends = 0;
   #head: ResponseHead | null = null;
   #isHeadHeld = false;
   #isReusable = false;
@@ -86,11 +90,12 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     this.#res.on('close', () => this.#isResponseWhole || this.#onClientLeft());
     if (this.#hasBody) this.#readBody();
     // A sign-in holds only on its own connection.
-    const used = this.#isRepeatable || this.#idle !== this.#context.idle ? this.#idle.take() : null;
+    const maySendAgain = this.#isRepeatable && !this.#context.isRetry(this.#req);
+    const used = maySendAgain || this.#idle !== this.#context.idle ? this.#idle.take() : null;
     this.#connection = used;
     if (used === null) this.#context.dial(this);
     else {
-      this.#isOnUsed = this.#isRepeatable;
+      this.#isOnUsed = maySendAgain;
       used.user = this;
       this.#send(used);
     }
@@ -102,7 +107,7 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
 
   giveUp(mayRetry: boolean): void {
     this.#drop();
-    if (this.#wasSent) this.#break();
+    if (this.#sends > 0) this.#break();
     else if (!this.#hasClientLeft) this.#context.giveBack(this.#req, mayRetry);
   }
 
@@ -115,7 +120,7 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     const { socket } = connection;
     const waiting = this.#waiting ?? [];
     this.#waiting = null;
-    this.#wasSent = true;
+    this.#sends += 1;
     this.#reader.begin(this.#req.method ?? '');
     if (!this.#hasBody) socket.write(formatRequestHead(this.#req), 'latin1');
     else {
@@ -133,13 +138,16 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     req.on('data', (chunk: Buffer) => {
       this.#write(this.#isChunked ? [`${chunk.length.toString(16)}\r\n`, chunk, '\r\n'] : [chunk]);
     });
+    // The command sees a cut body as cut. After a refusal only the socket tells of that, and the command may wait for the rest.
+    const { socket } = req;
+    const onClose = (): unknown => req.complete || this.#drop();
+    socket.once('close', onClose);
     req.on('end', () => {
+      socket.off('close', onClose);
       if (this.#isChunked) this.#write(['0\r\n\r\n']);
       this.#isBodyWhole = true;
       if (this.#isResponseWhole) this.#release();
     });
-    // The worker reports a cut in this way also after the response. The command then sees the body as cut.
-    req.once('error', () => this.#isBodyWhole || this.#drop());
   }
 
   #write(parts: readonly (Buffer | string)[]): void {
@@ -250,7 +258,7 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
   #onClientLeft(): void {
     this.#hasClientLeft = true;
     if (this.#isRepeatable || !this.#isBodyWhole) this.#drop();
-    else if (this.#wasSent) this.#leave();
+    else if (this.#sends > 0) this.#leave();
   }
 
   #leave(): void {
@@ -268,9 +276,10 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     this.#req.resume();
   }
 
-  /** A closed connection leaves it to the balancer whether the request runs again. */
+  /** A closed connection leaves it to the balancer whether the request runs again, unless it has had its retry here. */
   #break(): void {
-    this.#context.afterBreak(() => this.#res.destroy());
+    const isSpent = this.#sends > 1 && this.#head === null;
+    this.#context.afterBreak(() => (isSpent ? this.#context.failRequest(this.#req) : this.#res.destroy()));
   }
 
   #refuse(fault: string): void {

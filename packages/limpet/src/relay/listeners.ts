@@ -35,6 +35,13 @@ export function parseListeners(table: string): readonly Listener[] {
 export const readListeners = (): readonly Listener[] =>
   ['tcp', 'tcp6'].flatMap((name) => parseListeners(attempt(() => readFileSync(`/proc/net/${name}`, 'latin1'), '')));
 
+/** Whether the server on `port` has accepted the connection from `clientPort`: only then does its end have an inode. */
+export function isAccepted(port: number, clientPort: number): boolean {
+  const [own, client] = [port, clientPort].map((one) => one.toString(16).toUpperCase().padStart(4, '0'));
+  const row = new RegExp(`:${own} \\w+:${client}(?: +\\S+){6} +[1-9]`);
+  return ['tcp', 'tcp6'].some((name) => row.test(attempt(() => readFileSync(`/proc/net/${name}`, 'latin1'), '')));
+}
+
 /** The names of all that these processes have open. Null if one of them hides that, as a program with capabilities of its own does. */
 export function readOpenFiles(pids: readonly number[]): ReadonlySet<string> | null {
   const names = new Set<string>();

@@ -28,7 +28,7 @@ async function serve(line: string): Promise<void> {
     server.closeAllConnections();
     return command.end(signal, limitMs);
   });
-  await port.untilOpen();
+  await port.untilServed();
   command.markReady();
   server.listen(Number(process.env.PORT));
 }

@@ -25,7 +25,9 @@ async function relayTo(command: Server) {
   const port = { number, host: '127.0.0.1', untilOpen: async () => void (await once(reopened, 'open')) };
   const giveBack = (req: IncomingMessage, mayRetry: boolean): void =>
     void req.socket.end(`HTTP/1.1 ${mayRetry ? 421 : 503} Back\r\nContent-Length: 0\r\n\r\n`);
-  const relay = new Relay(port, { giveBack, settings: { deadlineMs: 600_000 } }, () => {});
+  const failRequest = (req: IncomingMessage): void => void req.socket.destroy();
+  const worker = { giveBack, isRetry: () => false, failRequest, settings: { deadlineMs: 600_000 } };
+  const relay = new Relay(port, worker, () => {});
   onTestFinished(() => relay.close());
   const front = createServer((req, res) => relay.request(req, res));
   front.on('upgrade', (req, socket, head) => relay.upgrade(req, socket as Socket, head));

@@ -16,6 +16,8 @@ const deathMs = 500;
 export class Relay implements ExchangeContext {
   readonly idle = new IdleConnections();
   readonly giveBack: RelayWorker['giveBack'];
+  readonly isRetry: RelayWorker['isRetry'];
+  readonly failRequest: RelayWorker['failRequest'];
   readonly #port: Pick<CommandPort, 'number' | 'host' | 'untilOpen'>;
   readonly #closedMsMax: number;
   readonly #onClosedPort: () => void;
@@ -28,12 +30,16 @@ export class Relay implements ExchangeContext {
   /** `onClosedPort`: the command still runs, but has not listened for half of a request's deadline. */
   constructor(
     port: Pick<CommandPort, 'number' | 'host' | 'untilOpen'>,
-    { giveBack, settings }: Pick<RelayWorker, 'giveBack'> & { readonly settings: { readonly deadlineMs: number } },
+    worker: Pick<RelayWorker, 'giveBack' | 'isRetry' | 'failRequest'> & {
+      readonly settings: { readonly deadlineMs: number };
+    },
     onClosedPort: () => void,
   ) {
     this.#port = port;
-    this.giveBack = giveBack;
-    this.#closedMsMax = settings.deadlineMs / 2;
+    this.giveBack = worker.giveBack;
+    this.isRetry = worker.isRetry;
+    this.failRequest = worker.failRequest;
+    this.#closedMsMax = worker.settings.deadlineMs / 2;
     this.#onClosedPort = onClosedPort;
   }
 

@@ -1,34 +1,46 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { replayBytesMax } from '@limpet/core';
+import { containError } from '@limpet/session';
 import { InputTimeout } from '@limpet/transport';
 
 const checkMs = 250;
 /** How long a body may lie unread if the app has refused it, or has no listener for it. Many clients read a response only after their upload. */
 const unwantedMs = 500;
-/** The same for any other body. Node's own server allows as much. */
-const pausedMs = 6_000;
+/** Node's own server lets any other body lie for its `keepAliveTimeout` and this much more. */
+const keepAliveSlackMs = 1_000;
+/** These throw once a response has begun. */
+const headMethods = ['writeHead', 'setHeader', 'setHeaders', 'appendHeader', 'removeHeader'] as const;
 
 /** What the app does with a body that still arrives after its response. */
-export interface BodyUse {
+interface BodyUse {
   readonly status: number;
   /** The request has a listener for its data. */
   readonly hasReader: boolean;
   /** How long the app has left the body unread. */
   readonly unreadMs: number;
+  /** The `keepAliveTimeout` of the app's server; 0: no limit. */
+  readonly keepAliveMs: number;
 }
 
 /** Whether the worker ends the connection, so that the balancer discards the rest of the body. */
-export function isAbandoned({ status, hasReader, unreadMs }: BodyUse): boolean {
+function isAbandoned({ status, hasReader, unreadMs, keepAliveMs }: BodyUse): boolean {
   if (!hasReader && status >= 300) return true;
-  return unreadMs >= (hasReader && status < 400 ? pausedMs : unwantedMs);
+  if (!hasReader || status >= 400) return unreadMs >= unwantedMs;
+  return keepAliveMs > 0 && unreadMs >= keepAliveMs + keepAliveSlackMs;
 }
 
 /**
  * Follows a body that is incomplete when its response has been sent, and calls `onOver` when the app has read it, or never will. Node no
  * longer watches such a request, so the app would get no event for a cut. `socket`: the connection from the balancer.
  */
-export function followUnreadBody(req: IncomingMessage, res: ServerResponse, socket: Socket, onOver: () => void): void {
+export function followUnreadBody(
+  req: IncomingMessage,
+  res: ServerResponse,
+  socket: Socket,
+  keepAliveMs: number,
+  onOver: () => void,
+): void {
   // The balancer may have sent a small body whole, and then sends its next request on this connection.
   const isSmall = Number(req.headers['content-length']) <= replayBytesMax;
   if (isSmall) readWithoutBackpressure(req, socket);
@@ -46,10 +58,10 @@ export function followUnreadBody(req: IncomingMessage, res: ServerResponse, sock
     if (req.complete) return;
     end();
     // An app that has refused a body expects its client to stop, and its listener for errors may try to respond again.
-    if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader() || !req.readableFlowing)) failAtEnd(req);
+    if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader() || !req.readableFlowing)) failAtEnd(req, res);
   };
   const check = (): void => {
-    if (!isAbandoned({ status: res.statusCode, hasReader: hasReader(), unreadMs })) return;
+    if (!isAbandoned({ status: res.statusCode, hasReader: hasReader(), unreadMs, keepAliveMs })) return;
     isGivenUp = true;
     if (req.complete) end();
     else if (!isSmall) socket.destroy();
@@ -67,9 +79,19 @@ export function followUnreadBody(req: IncomingMessage, res: ServerResponse, sock
   check();
 }
 
-/** The app gets what has arrived, and the error only when it asks for more. One that never reads on has lost nothing. */
-function failAtEnd(req: IncomingMessage): void {
-  const fail = (): void => void req.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' }));
+/**
+ * The app gets what has arrived, and the error only when it asks for more. One that never reads on has lost nothing. Node alone raises no
+ * such error, so it must not end an app that does not catch it, or that catches it and responds once more.
+ */
+function failAtEnd(req: IncomingMessage, res: ServerResponse): void {
+  const error = Object.assign(new Error('aborted'), { code: 'ECONNRESET' });
+  containError(error, () =>
+    process.stdout.write('limpet: an upload was cut after its response, and the app has not caught that error\n'),
+  );
+  const fail = (): void => {
+    for (const name of headMethods) Object.assign(res, { [name]: () => res });
+    req.destroy(error);
+  };
   const { read } = req;
   req.read = (bytes) => {
     const chunk = read.call(req, bytes);

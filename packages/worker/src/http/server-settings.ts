@@ -1,10 +1,18 @@
 import { Server } from 'node:http';
+import type { Socket } from 'node:net';
 import { type ServerSettings, serverSettingNames } from '@limpet/core';
 
 /** Fastify sets these on every server, so they are not what the app has chosen. */
 const fastifyDefaults: ServerSettings = { keepAliveTimeout: 72_000, requestTimeout: 0, maxRequestsPerSocket: 0 };
 
 const chosenOf = new WeakMap<Server, ServerSettings>();
+const keepAliveTimeouts = new WeakMap<Server, number>();
+
+/** The `keepAliveTimeout` that this connection's server would have under Node alone. */
+export function keepAliveTimeoutOf(socket: Socket): number {
+  const { server } = socket as Socket & { readonly server: Server };
+  return keepAliveTimeouts.get(server) ?? server.keepAliveTimeout;
+}
 
 /**
  * Keeps the settings that concern the connections of clients from the server, and passes those that the app has chosen to `onChange`, now
@@ -20,6 +28,7 @@ export function divertSettings(server: Server, onChange: (chosen: ServerSettings
   for (const name of chosenOf.has(server) ? [] : serverSettingNames) {
     const record = (value: unknown): void => {
       const number = typeof value === 'string' || typeof value === 'number' ? Number(value) : Number.NaN;
+      if (name === 'keepAliveTimeout') keepAliveTimeouts.set(server, number);
       if (number >= 0 && number !== defaults[name] && number !== fastifyDefaults[name]) chosen[name] = number;
       else delete chosen[name];
     };
