@@ -33,7 +33,7 @@ describe('limpet service install', () => {
     ['install app.mjs --shared uploads', 'use --writable', 2],
     ['install app.mjs --git', '--git needs git', 1],
     ['install /srv/shop/app.mjs --git', 'name the app relative to this one', 2],
-    ['uninstall shop', 'takes only --name', 2],
+    ['uninstall shop', 'takes only --service', 2],
     ['uninstall --name shop', 'no such service', 1],
   ])('says what is wrong with "service %s"', async (words, reason, exitCode) => {
     expect(await host.refusal(`node_modules/.bin/limpet service ${words}`, exitCode)).toContain(reason);
@@ -87,9 +87,7 @@ describe('limpet service install', () => {
       [],
     ]);
     expect(await host.run(`cd '${folder}'\nlimpet status`)).toContain(':81');
-    expect(await host.refusal('cd /\nlimpet status')).toContain(
-      '--run-dir /var/lib/blog/limpet or --run-dir /var/lib/shop/limpet',
-    );
+    expect(await host.refusal('cd /\nlimpet restart')).toContain('--service blog or --service shop');
     await host.run('limpet service install --name blog --port 82\ncurl -fsS http://127.0.0.1:82/');
     await host.run('limpet service uninstall --name blog');
     expect(await host.run('cd ~\nlimpet status')).toContain(':8080');

@@ -9,10 +9,19 @@ import {
   refuseProblems,
   resolveOptions,
 } from '@limpet/config';
-import { LimpetError, shellWord } from '@limpet/core';
+import { LimpetError } from '@limpet/core';
 import { foldersFrom } from '../base/app/app-file.ts';
-import { clientOptions, findRunDir, type Invocation } from '../base/line/command.ts';
-import { findServiceAt, onlyService, readServices, type Service, userOf } from './installed-services.ts';
+import { clientOptions, findRunDir, type Invocation, serviceFlag, usageError } from '../base/line/command.ts';
+import {
+  findServiceAt,
+  isInOtherApp,
+  onlyService,
+  readServices,
+  type Service,
+  serviceNamed,
+  userOf,
+  whichService,
+} from './installed-services.ts';
 import { type Account, accountOf, canChangeUser, findAccount, isRoot, serviceError } from './machine.ts';
 
 /* Decides which cluster a command is about, and as which user it runs. It loads no file of another user to find that out. */
@@ -107,7 +116,7 @@ const describeOwner = (path: string, uid: number): string =>
   uid === 0 ? `${path} belongs to root` : describeUntrusted({ path, uid });
 
 /** Finds the cluster of the working directory or of a folder above it, as git finds its repository. Otherwise the only service counts. */
-async function searchFolders(call: Invocation, own: string): Promise<Target> {
+async function searchFolders(call: Invocation, own: string): Promise<Target | null> {
   const services = readServices();
   let isStopped = false;
   for (const folder of foldersFrom(call.folder)) {
@@ -132,14 +141,32 @@ async function searchFolders(call: Invocation, own: string): Promise<Target> {
     if (isHere || isRunning(runDir) || services.length === 0) return targetOfRunDir(call, runDir);
     break;
   }
-  const service = onlyService(services, ({ runDir }) => `--run-dir ${shellWord(runDir)}`);
-  if (service !== undefined) return { kind: 'service', service };
+  if (services.length > 1) return null;
+  const [service] = services;
+  if (service !== undefined && (isStopped || !isInOtherApp(services, call.folder))) return { kind: 'service', service };
   if (isStopped) throw noCluster(call, own);
   return targetOfRunDir(call, own);
 }
 
-/** For a command that talks to a running cluster. */
+/** The service that `--service` names. */
+function findChosen({ flags }: Invocation): Target | null {
+  const [name] = flags.get(serviceFlag.flag) ?? [];
+  if (name === undefined) return null;
+  if (flags.has('--run-dir')) throw usageError('give either --service or --run-dir');
+  return { kind: 'service', service: serviceNamed(readServices(), name) };
+}
+
+/** For a command that talks to a running cluster. Throws LIMPET_SERVICE if it may mean several services. */
 export async function findClusterTarget(call: Invocation): Promise<Target> {
+  const target = await searchCluster(call);
+  if (target === null) throw whichService(readServices());
+  return target;
+}
+
+/** The same, but null for several services. */
+export async function searchCluster(call: Invocation): Promise<Target | null> {
+  const chosen = findChosen(call);
+  if (chosen !== null) return chosen;
   const { runDir, namesRunDir, config } = readNamed(call);
   if (namesRunDir) return targetOfRunDir(call, runDir);
   if (config !== null) {
@@ -148,8 +175,9 @@ export async function findClusterTarget(call: Invocation): Promise<Target> {
     const { settings, origins } = await loadSettings({ ...call, problems: [] }, clientOptions);
     if (origins.runDir !== 'default') return targetOfRunDir(call, settings.runDir);
   }
-  const service = findServiceAt(readServices(), call.folder);
-  if (service !== undefined) {
+  const services = readServices();
+  const service = findServiceAt(services, call.folder);
+  if (service !== undefined && !isInOtherApp(services, call.folder)) {
     const hasOwnCluster = findDistrust(runDir, true) === null && isRunning(runDir);
     return hasOwnCluster ? targetOfRunDir(call, runDir) : { kind: 'service', service };
   }
@@ -158,6 +186,8 @@ export async function findClusterTarget(call: Invocation): Promise<Target> {
 
 /** Without a file, `limpet check` checks the service, unless the working directory has settings or a cluster of its own. */
 export function findCheckTarget(call: Invocation): Target {
+  const chosen = findChosen(call);
+  if (chosen !== null) return chosen;
   const { runDir, namesRunDir, config } = readNamed(call);
   const [file] = config === null ? findConfigFiles(call.folder) : [config];
   const services = readServices();
@@ -166,9 +196,10 @@ export function findCheckTarget(call: Invocation): Target {
   const findService = (): Service | undefined => {
     if (namesRunDir) return isRoot() ? services.find((one) => one.runDir === runDir && canPassOn(one)) : undefined;
     if (findDistrust(runDir, true) === null && isRunning(runDir)) return undefined;
+    if (isInOtherApp(services, call.folder)) return undefined;
     const local = findServiceAt(services, call.folder);
     if (local !== undefined || file !== undefined || existsSync(runDir)) return local;
-    return onlyService(services, (one) => `--run-dir ${shellWord(one.runDir)}`);
+    return onlyService(services);
   };
   const service = call.words.length === 0 && !call.flags.has('--config') ? findService() : undefined;
   if (service !== undefined) return { kind: 'service', service };

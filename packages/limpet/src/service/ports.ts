@@ -46,7 +46,9 @@ const addressesOf = (service: InstalledService): readonly string[] => [
 ];
 
 async function isInUse(address: string): Promise<boolean> {
-  const server = createServer().listen(split(address));
+  const { host, port } = split(address);
+  // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
+  const server = createServer().listen(host === '::' ? { port } : { host, port });
   try {
     await once(server, 'listening');
     await once(server.close(), 'close');
@@ -54,6 +56,17 @@ async function isInUse(address: string): Promise<boolean> {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EADDRINUSE';
   }
+}
+
+/** Whether one of the services has the address, even while it is stopped. */
+export const isTaken = (address: string, services: readonly InstalledService[]): boolean =>
+  services.some((one) => addressesOf(one).some((its) => overlaps(its, address)));
+
+/** The first of the ports that none of the services has, and on which no program listens. Throws LIMPET_SERVICE if there is none. */
+export async function findFreePort(ports: readonly number[], services: readonly InstalledService[]): Promise<number> {
+  const taken = services.flatMap(addressesOf).map(portOf);
+  for (const port of ports) if (!taken.includes(port) && !(await isInUse(`:${port}`))) return port;
+  throw serviceError(`no port from ${ports[0]} to ${ports.at(-1)} is free: stop a program that has one`);
 }
 
 /**
@@ -74,7 +87,7 @@ export async function assertPortsAreFree(
   const problems = [];
   for (const [address, flag] of wanted) {
     if (typeof address !== 'string' || own.includes(address)) continue;
-    const other = services.find((one) => one !== installed && addressesOf(one).some((its) => overlaps(its, address)));
+    const other = services.find((one) => one !== installed && isTaken(address, [one]));
     const mayBeOwn =
       isRunning &&
       (installed === undefined || adminAddressOf(installed) === null || own.some((its) => overlaps(its, address)));

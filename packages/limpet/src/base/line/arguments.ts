@@ -73,6 +73,12 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
   return { words, flags, rest: end < 0 ? [] : argv.slice(end + 1), problems };
 }
 
+/** The arguments without a flag that takes a value. */
+export function withoutFlag(argv: readonly string[], flag: string): readonly string[] {
+  const end = argv.includes('--') ? argv.indexOf('--') : argv.length;
+  return argv.filter((word, at) => at >= end || !(word.split('=', 1)[0] === flag || argv[at - 1] === flag));
+}
+
 function nearIsValued(flag: string, known: ReadonlyMap<string, FlagKind>): boolean {
   const suggestion = findOwnFlag(flag, known) ?? suggest(flag, known.keys());
   const kind = suggestion === null ? undefined : known.get(suggestion);

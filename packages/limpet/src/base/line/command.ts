@@ -60,6 +60,12 @@ export const jsonFlag = flag('--json', 'JSON instead of text.');
 /** Options of the commands that only talk to a running cluster. */
 export const clientOptions: readonly OptionName[] = ['runDir', 'config'];
 
+/** Every command that finds its cluster or its service takes it. The service's own Limpet never gets it, and so may be older. */
+export const serviceFlag = flag('--service <name>', 'The service that is meant, from any folder.');
+
+export const takesService = ({ name, options: own }: Command): boolean =>
+  own === clientOptions || name === 'check' || name === 'service';
+
 type Defaulted = 'words' | 'wordName' | 'options' | 'flags';
 
 /** A command that talks to a running cluster. By default it has no arguments, and `--json` as its only flag. */
@@ -75,7 +81,9 @@ export function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
   return new Map<string, FlagKind>([
     ['--help', 'switch'],
     ['-h', 'switch'],
-    ...command.flags.map(({ flag, kind }) => [flag, kind] as const),
+    ...[...command.flags, ...(takesService(command) ? [serviceFlag] : [])].map(
+      ({ flag, kind }) => [flag, kind] as const,
+    ),
     ...command.options.map((name) => [flagOf(name), kindOf(options[name].reader)] as const),
   ]);
 }

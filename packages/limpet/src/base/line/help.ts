@@ -1,6 +1,6 @@
 import { environmentOf, flagOf, type OptionName, options } from '@limpet/config';
 import { wrap } from '../terminal/layout.ts';
-import { type Command, clientOptions } from './command.ts';
+import { type Command, clientOptions, serviceFlag, takesService } from './command.ts';
 
 /** Help that goes to a pipe, such as a pager, fits the usual terminal. */
 const widthFor = (columns: number): number => (Number.isFinite(columns) ? Math.min(columns, 100) : 80);
@@ -49,7 +49,7 @@ function formatPage(command: Command, width: number, form: 'short' | 'usual' | '
   const entryOf = (name: OptionName): HelpEntry =>
     form === 'usual' && clientOptions.includes(name) ? summarizeOption(name) : describeOption(name);
   const entries: readonly HelpEntry[] = [
-    ...command.flags
+    ...[...command.flags, ...(takesService(command) && !isShort ? [serviceFlag] : [])]
       .filter(({ isHidden }) => !isHidden)
       .map(({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means]),
     ...(isShort ? (command.commonOptions ?? command.options).map(summarizeOption) : command.options.map(entryOf)),

@@ -1,0 +1,93 @@
+import { refuseProblems } from '@limpet/config';
+import { attempt, printable } from '@limpet/core';
+import type { Status } from '@limpet/supervisor';
+import { type Invocation, printResult } from '../../base/line/command.ts';
+import { formatTable } from '../../base/terminal/layout.ts';
+import { askStatus, parseResult } from '../../service/ask-service.ts';
+import { domainsOf } from '../../service/https/domains.ts';
+import { readServices, type Service, userOf } from '../../service/installed-services.ts';
+import { findAccount, isRoot } from '../../service/machine.ts';
+import { addressesOfSocket } from '../../service/ports.ts';
+import { Units } from '../../service/units.ts';
+import { findUpgradeWarnings } from '../../service/upgrade-advice.ts';
+import { formatReason, formatStatus } from './status.ts';
+
+/* `limpet status` outside the folders of several services. */
+
+/** The numbers are null unless the service has reported them. */
+interface ListedService {
+  readonly name: string;
+  readonly address: string | null;
+  readonly state: 'running' | 'starting' | 'stopping' | 'stopped' | 'failed' | 'hangs';
+  readonly nodes: { readonly alive: number; readonly total: number } | null;
+  readonly jobs: number | null;
+  /** Of its nodes and jobs. */
+  readonly memoryBytes: number | null;
+  readonly warning: string | null;
+}
+
+const states: Readonly<Record<string, ListedService['state']>> = {
+  active: 'running',
+  reloading: 'running',
+  activating: 'starting',
+  deactivating: 'stopping',
+  failed: 'failed',
+};
+
+/** All services are asked at once, and each question starts a Node. */
+const planWaitMs = (services: number): number => 3_000 + 500 * services;
+
+export async function listServices(call: Invocation): Promise<0> {
+  refuseProblems(call.problems);
+  const installed = readServices();
+  const services = await Promise.all(installed.map((one) => describeService(one, planWaitMs(installed.length))));
+  return printResult(call, { services }, [
+    ...formatTable(['service', 'address', 'state', 'nodes', 'jobs', 'memory'], services.map(cellsOf)),
+    ...services.flatMap(({ name, warning }) => (warning === null ? [] : `warning: ${name}: ${printable(warning)}`)),
+  ]);
+}
+
+const cellsOf = ({ name, address, state, nodes, jobs, memoryBytes }: ListedService): readonly string[] => [
+  name,
+  address ?? '-',
+  state,
+  nodes === null ? '-' : nodes.alive === nodes.total ? String(nodes.total) : `${nodes.alive} of ${nodes.total}`,
+  String(jobs ?? '-'),
+  memoryBytes ? `${Math.round(memoryBytes / 1024 ** 2)} MiB` : '-',
+];
+
+async function describeService(service: Service, waitMs: number): Promise<ListedService> {
+  const { name, runDir } = service;
+  const [[domain], [socket = null]] = [domainsOf(service), addressesOfSocket(name)];
+  const state = states[new Units(name).state] ?? 'stopped';
+  const address = domain === undefined ? socket : `https://${domain}/`;
+  const known = { name, address, state, nodes: null, jobs: null, memoryBytes: null, warning: null };
+  if (state === 'failed' || state === 'starting') return { ...known, warning: `see journalctl -u ${name}` };
+  if (state !== 'running') return known;
+  const account = findAccount(userOf(service));
+  if (!isRoot() && account?.uid !== process.getuid?.()) return known;
+  const output = await askStatus(service, waitMs);
+  if (output === null)
+    return { ...known, state: 'hangs', warning: `it does not report its status: see journalctl -u ${name}` };
+  const [advice] = await findUpgradeWarnings(runDir, undefined, isRoot() ? account : null);
+  // The app can change its Limpet, which may then print anything.
+  const reported = attempt(() => summarize(parseResult(output), advice), null);
+  return { ...known, ...(reported ?? { warning: `its status cannot be read: run limpet status --service ${name}` }) };
+}
+
+function summarize(status: Status, advice = ''): Pick<ListedService, 'nodes' | 'jobs' | 'memoryBytes' | 'warning'> {
+  const { nodes, jobs = [], appSessions, appMemory } = status;
+  const warnings = [
+    ...nodes.flatMap(formatReason),
+    ...formatStatus(status).filter((line) => line.startsWith('warning: ')),
+    appSessions?.warning,
+    ...appMemory,
+    advice,
+  ];
+  return {
+    nodes: { alive: nodes.filter(({ health }) => health === 'alive').length, total: nodes.length },
+    jobs: jobs.length,
+    memoryBytes: [...nodes, ...jobs].reduce((sum, { memoryBytes }) => sum + Number(memoryBytes), 0),
+    warning: warnings.find(Boolean)?.replace(/^warning: /, '') ?? null,
+  };
+}
