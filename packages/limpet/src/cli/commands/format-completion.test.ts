@@ -32,7 +32,7 @@ const complete = (...line: readonly string[]) => completeLine('limpet', ...line)
 test('completes commands, options and values by their beginning', () => {
   expect(complete('st')).toEqual(['start', 'stop', 'status']);
   expect(complete('start', '--admin-p')).toEqual(['--admin-port', '--admin-plain']);
-  expect(complete('kill', '--s')).toEqual(['--signal']);
+  expect(complete('kill', '--si')).toEqual(['--signal']);
   expect(complete('start', '--store', '')).toEqual(['buddy', 'memory', 'sealed', 'redis://', 'memcached://']);
   expect(complete('help', 'dra')).toEqual(['drain']);
   expect(complete('start', 'app')).toEqual([]);
