@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { Delivery, parseQueues, ReadProgress, readEveryMs, SendQueues } from './send-queues.ts';
+import { Delivery, formatPeer, parseQueues, ReadProgress, readEveryMs, SendQueues } from './send-queues.ts';
 
 const pauses = { readerMs: 2_000, silentMs: 2_000, checkMs: 100 };
 
@@ -124,4 +124,13 @@ test("the kernel's table shows which clients no longer acknowledge data, or prob
     ['12', { bytes: 872_000, isSilent: true }],
     ['13', { bytes: 5_000, isSilent: true }],
   ]);
+});
+
+test("the front's queue towards a client is found by the client's address and port", () => {
+  const table = `
+   1: 010200C0:01BB 070200C0:9B4A 01 000D4E40:00000000 04:00000050 00000000     0        1 11 2 00000000c7038c76 20 0 0 15 -1
+   2: B80D0120000000000000000001000000:01BB B80D01200000000000000000AB000000:03E8 01 00001388:00000000 01:00000134 00000000     0        0 12 2 0 326 0 0 1 -1`;
+  const queues = new Map(parseQueues(table));
+  expect(queues.get(formatPeer('192.0.2.7', 39_754))?.bytes).toBe(872_000);
+  expect(queues.get(formatPeer('2001:db8::ab', 1_000))?.bytes).toBe(5_000);
 });

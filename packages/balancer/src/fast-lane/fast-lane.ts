@@ -6,7 +6,7 @@ import { readDirectly, SocketWriter, stopReadingDirectly } from '../connection/b
 import { closeIfStillIdle, isEndedByClient, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import { takeListeners } from '../connection/take-listeners.ts';
-import { addressOf } from '../http/addresses.ts';
+import { addressOf, clientPortOf } from '../http/addresses.ts';
 import { emptyBody, type RequestBody } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
 import { abortConnection } from '../http1/refusal.ts';
@@ -138,7 +138,7 @@ class ClientConnection {
     this.#writer = new SocketWriter(socket);
     this.#reader = new RequestReader({
       address: addressOf(socket),
-      port: socket.remotePort,
+      port: clientPortOf(socket),
       isSecure: socket instanceof TLSSocket,
     });
     readDirectly(socket, this.#onData);

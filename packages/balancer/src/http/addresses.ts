@@ -2,6 +2,7 @@ import { isIP, isIPv4, isIPv6, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { networksOf } from '@limpet/core';
 import ipaddr from 'ipaddr.js';
+import { proxiedClientOf } from '../connection/proxied-client.ts';
 
 /** Whether an address belongs to a trusted proxy. */
 export type TrustedProxies = (address: string) => boolean;
@@ -96,26 +97,16 @@ export function parseForwardedAddress(element: string): string | null {
   return isIP(element) !== 0 && !element.includes('%') ? plainAddress(element) : null;
 }
 
-/** What a connection's PROXY header said, and how many bytes it had. */
-interface ProxiedAddress {
-  readonly address: string | null;
-  readonly bytes: number;
-}
-
-const introductions = new WeakMap<Duplex, ProxiedAddress>();
-
-/** Records the client's address from a PROXY header (null: use the peer's), and the header's size, which `bytesOf` subtracts. */
-export const setClientAddress = (connection: Duplex, address: string | null, bytes: number): void => {
-  introductions.set(connection, { address, bytes });
-};
-
 /** The address of the client at the other end: what its proxy's PROXY header says, else the peer's own. */
 export const addressOf = (connection: Duplex & { readonly remoteAddress?: string | undefined }): string =>
-  introductions.get(connection)?.address ?? plainAddress(connection.remoteAddress);
+  proxiedClientOf(connection)?.address ?? plainAddress(connection.remoteAddress);
+
+/** The port that belongs to `addressOf`. */
+export const clientPortOf = (connection: Socket): number | undefined =>
+  proxiedClientOf(connection)?.port ?? connection.remotePort;
 
 /** Bytes that the client has sent. */
-export const bytesOf = (connection: Socket): number =>
-  connection.bytesRead - (introductions.get(connection)?.bytes ?? 0);
+export const bytesOf = (connection: Socket): number => connection.bytesRead - (proxiedClientOf(connection)?.bytes ?? 0);
 
 /** Request targets and hosts. Path and query are never parsed and rebuilt: they go upstream byte for byte. */
 

@@ -1,4 +1,4 @@
-import { familyOf, type PinTarget, parsePinLink, type SessionFamily } from '@limpet/core';
+import { familyOf, httpsPort, type PinTarget, parsePinLink, type SessionFamily } from '@limpet/core';
 import { type Downstream, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestHead } from '../http/request-head.ts';
@@ -17,8 +17,6 @@ export function serveHealth({ method }: RequestHead, isServing: boolean, down: D
   if (method !== 'HEAD') down.write(Buffer.from(text));
   down.end();
 }
-
-const httpsPort = 443;
 
 /**
  * Redirects to the same URL over HTTPS. A 308 keeps the method and body (RFC 9110 §15.4.9). Only the request's validated host is used, so

@@ -8,3 +8,8 @@ export const namedNetworks: { readonly [name: string]: readonly string[] } = {
 /** The addresses and networks that an entry stands for: a name's, or the entry itself. */
 export const networksOf = (entry: string): readonly string[] =>
   Object.hasOwn(namedNetworks, entry) ? (namedNetworks[entry] ?? []) : [entry];
+
+/** The front of a machine's sites connects from this address, so that an app can call itself from 127.0.0.1 without a PROXY header. */
+export const frontAddress = '127.0.0.80';
+
+export const [httpPort, httpsPort] = [80, 443];

@@ -2,6 +2,7 @@ import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../base/line/shell-line.ts';
+import { messageOf } from '../base/terminal/units.ts';
 import { FileCallRedirect } from './user-process.ts';
 
 export interface Account {
@@ -22,6 +23,12 @@ export const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sb
 const outputBytesMax = 256 * 1024 * 1024;
 
 export const serviceError = (problem: string): LimpetError => new LimpetError('LIMPET_SERVICE', { problem });
+
+/** What has gone wrong, for a message that says more. */
+export const problemOf = (error: unknown): string =>
+  error instanceof LimpetError ? String(error.detail.problem ?? error.message) : messageOf(error);
+
+export const hasIpv6 = (): boolean => existsSync('/proc/net/if_inet6');
 
 export const isRoot = (): boolean => process.getuid?.() === 0;
 

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { findConfigFiles, options } from '@limpet/config';
+import { httpPort, httpsPort } from '@limpet/core';
 import { readPresent } from './changes.ts';
 import { domainsOf } from './https/domains.ts';
 import { type InstalledService, workingFolderOf } from './installed-services.ts';
@@ -45,7 +46,7 @@ const addressesOf = (service: InstalledService): readonly string[] => [
   ...[adminAddressOf(service) ?? []].flat(),
 ];
 
-async function isInUse(address: string): Promise<boolean> {
+export async function isInUse(address: string): Promise<boolean> {
   const { host, port } = split(address);
   // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
   const server = createServer().listen(host === '::' ? { port } : { host, port });
@@ -91,6 +92,7 @@ export async function assertPortsAreFree(
     const mayBeOwn =
       isRunning &&
       (installed === undefined || adminAddressOf(installed) === null || own.some((its) => overlaps(its, address)));
+    const isOuter = [httpPort, httpsPort].includes(portOf(address));
     const isFixed = domainsOf(plan).length > 0 && flag !== '--admin-port';
     const remedy = isFixed
       ? "put a proxy in front in place of --domain, as in Limpet's docs/production.md"
@@ -99,6 +101,10 @@ export async function assertPortsAreFree(
       ? `stop it for good, as with systemctl disable --now caddy (ss -ltnp sport = ${portOf(address)} names it)`
       : 'stop it';
     if (other !== undefined) problems.push(`${address} belongs to the service ${other.name}: ${remedy}`);
+    else if (isOuter && services.some((one) => one.front !== undefined && addressesOfSocket(one.name).length > 0))
+      problems.push(
+        `${address} belongs to the front of this machine's sites: give --domain, or choose another ${flag}`,
+      );
     else if (!mayBeOwn && (await isInUse(address)))
       problems.push(`another program listens on ${address}: ${stop}, or ${remedy}`);
   }

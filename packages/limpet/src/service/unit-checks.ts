@@ -32,8 +32,8 @@ export function findNodeOptions(shown: string, running: string, read: (file: str
 }
 
 /** Why the next supervisor could not take the running one's place, or null. `process.env` has the variables of the running one. */
-export function findUnitObstacle(name: string, supervisorPid: number): string | null {
-  if (hasPrivateTmp(attempt(() => readFileSync(`/proc/${supervisorPid}/mountinfo`, 'utf8'), '')))
+export function findUnitObstacle(name: string, supervisorPid: number, isRestart: boolean): string | null {
+  if (!isRestart && hasPrivateTmp(attempt(() => readFileSync(`/proc/${supervisorPid}/mountinfo`, 'utf8'), '')))
     return `${name} has PrivateTmp, so systemd would delete /tmp under the workers that serve. Run: systemctl restart ${name}`;
   const running = process.env.NODE_OPTIONS ?? '';
   const shown = tryProgram(['systemctl', 'show', '-p', 'Environment', '-p', 'EnvironmentFiles', `${name}.service`]);

@@ -4,6 +4,7 @@ import type { Status } from '@limpet/supervisor';
 import { type Invocation, printResult } from '../../base/line/command.ts';
 import { formatTable } from '../../base/terminal/layout.ts';
 import { askStatus, parseResult } from '../../service/ask-service.ts';
+import { findFrontWarnings } from '../../service/front/haproxy.ts';
 import { domainsOf } from '../../service/https/domains.ts';
 import { readServices, type Service, userOf } from '../../service/installed-services.ts';
 import { findAccount, isRoot } from '../../service/machine.ts';
@@ -61,7 +62,8 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
   const [[domain], [socket = null]] = [domainsOf(service), addressesOfSocket(name)];
   const state = states[new Units(name).state] ?? 'stopped';
   const address = domain === undefined ? socket : `https://${domain}/`;
-  const known = { name, address, state, nodes: null, jobs: null, memoryBytes: null, warning: null };
+  const [front] = findFrontWarnings(service).map(withoutLabel);
+  const known = { name, address, state, nodes: null, jobs: null, memoryBytes: null, warning: front ?? null };
   if (state === 'failed' || state === 'starting') return { ...known, warning: `see journalctl -u ${name}` };
   if (state !== 'running') return known;
   const account = findAccount(userOf(service));
@@ -72,8 +74,11 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
   const [advice] = await findUpgradeWarnings(runDir, undefined, isRoot() ? account : null);
   // The app can change its Limpet, which may then print anything.
   const reported = attempt(() => summarize(parseResult(output), advice), null);
-  return { ...known, ...(reported ?? { warning: `its status cannot be read: run limpet status --service ${name}` }) };
+  if (reported === null) return { ...known, warning: `its status cannot be read: run limpet status --service ${name}` };
+  return { ...known, ...reported, warning: front ?? reported.warning };
 }
+
+const withoutLabel = (line: string): string => line.replace(/^warning: /, '');
 
 function summarize(status: Status, advice = ''): Pick<ListedService, 'nodes' | 'jobs' | 'memoryBytes' | 'warning'> {
   const { nodes, jobs = [], appSessions, appMemory } = status;
@@ -88,6 +93,6 @@ function summarize(status: Status, advice = ''): Pick<ListedService, 'nodes' | '
     nodes: { alive: nodes.filter(({ health }) => health === 'alive').length, total: nodes.length },
     jobs: jobs.length,
     memoryBytes: [...nodes, ...jobs].reduce((sum, { memoryBytes }) => sum + Number(memoryBytes), 0),
-    warning: warnings.find(Boolean)?.replace(/^warning: /, '') ?? null,
+    warning: withoutLabel(warnings.find(Boolean) ?? '') || null,
   };
 }

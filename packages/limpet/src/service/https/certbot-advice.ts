@@ -1,10 +1,9 @@
 import { accessSync, constants, readlinkSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { Settings } from '@limpet/config';
-import { shellWord } from '@limpet/core';
+import { httpPort, shellWord } from '@limpet/core';
 import { isInside } from '../app-files.ts';
 import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
-import { httpPort } from './domains.ts';
 
 /* What owners must do for the certificates that they have ordered themselves. */
 

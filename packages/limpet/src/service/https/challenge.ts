@@ -1,12 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer, get, type IncomingMessage } from 'node:http';
+import { createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { parseProxyHeader } from '@limpet/balancer/proxy-header';
+import { httpPort } from '@limpet/core';
 import { readPresent, writeWhole } from '../changes.ts';
 import { serviceError } from '../machine.ts';
-import { httpPort } from './domains.ts';
 
 /* An authority fetches a file from port 80 of each name (RFC 8555 §8.3). It limits failed attempts, so the install tries that first. */
 
@@ -33,19 +35,47 @@ export async function findAddresses(domains: readonly string[], former: readonly
   return domains.flatMap((domain, at) => (lists[at] ?? []).map(({ address }) => ({ domain, address })));
 }
 
-/** Serves the webroot on port 80 while `act` runs, for a service that does not do that yet. */
-export async function whileServing(webroot: string, act: () => Promise<void>): Promise<void> {
-  const server = createServer(({ url = '' }, response) => {
+/** Serves the webroot while `act` runs, for a service that does not do that yet. Any `port` but 80 is behind the front. */
+export async function whileServing(webroot: string, port: number, act: () => Promise<void>): Promise<void> {
+  const http = createServer(({ url = '' }, response) => {
     const token = url.startsWith(`${challengePath}/`) ? url.slice(challengePath.length + 1) : '';
     const text = /^[\w-]{1,128}$/.test(token) ? readPresent(join(webroot, challengePath, token)) : null;
     response.writeHead(text === null ? 503 : 200, { 'Content-Type': 'text/plain' }).end(text ?? '');
   });
-  await once(server.listen(httpPort), 'listening');
+  const sockets = new Set<Socket>();
+  const server = createTcpServer((socket) => {
+    sockets.add(socket.on('error', () => {}).on('close', () => sockets.delete(socket)));
+    if (port === httpPort) return void http.emit('connection', socket);
+    // The front sends its header in one piece.
+    socket.once('data', (bytes: Buffer) => {
+      const header = parseProxyHeader(bytes);
+      if (header.kind !== 'header') return void socket.destroy();
+      socket.pause().unshift(bytes.subarray(header.bytes));
+      http.emit('connection', socket);
+      socket.resume();
+    });
+  });
+  await once(server.listen(port === httpPort ? { port } : { port, host: '127.0.0.1' }), 'listening');
   try {
     await act();
   } finally {
-    server.close().closeAllConnections();
+    server.close();
+    for (const socket of sockets) socket.destroy();
     await once(server, 'close');
+  }
+}
+
+/** Lets the site that has port 80 serve the challenges of `webroot` while `act` runs. certbot thus records the webroot for the renewals. */
+export async function whileLending(webroot: string, served: string, act: () => Promise<void>): Promise<void> {
+  const folder = join(webroot, challengePath);
+  rmSync(folder, { recursive: true });
+  symlinkSync(join(served, challengePath), folder);
+  try {
+    await act();
+  } finally {
+    rmSync(folder);
+    mkdirSync(folder);
+    chmodSync(folder, 0o755);
   }
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { proxyHeaderBytesMax } from '../limits/limits.ts';
-import { parseProxyHeader } from './proxy-protocol.ts';
+import { parseProxyHeader } from './proxy-header.ts';
 
 const signature = '\r\n\r\n\0\r\nQUIT\n';
 
@@ -23,6 +23,14 @@ const zeros = (count: number): number[] => Array.from({ length: count }, () => 0
 const unknownOf = (bytes: number): string => `PROXY UNKNOWN ${'x'.repeat(bytes - 'PROXY UNKNOWN \r\n'.length)}\r\n`;
 
 describe('PROXY header', () => {
+  test.each([
+    Buffer.from('PROXY TCP4 1.2.3.4 10.0.0.1 12345 80\r\n'),
+    binary(0x21, 0x11, four),
+    source6(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1),
+  ])("gives the client's port in header %#", (header) =>
+    expect(parseProxyHeader(header)).toMatchObject({ port: 12_345 }),
+  );
+
   const good: readonly [what: string, input: string | Buffer, address: string | null][] = [
     ['v1 TCP4', 'PROXY TCP4 1.2.3.4 10.0.0.1 12345 80\r\n', '1.2.3.4'],
     ['v1 TCP4, the longest', 'PROXY TCP4 255.255.255.255 255.255.255.255 65535 65535\r\n', '255.255.255.255'],
@@ -56,7 +64,7 @@ describe('PROXY header', () => {
   for (const [what, input, address] of good) {
     test(`reads ${what} as ${address ?? 'the peer itself'}, waits for the rest of a part, and leaves what follows`, () => {
       const bytes = typeof input === 'string' ? Buffer.from(input, 'latin1') : input;
-      const header = { kind: 'header', bytes: bytes.length, address };
+      const header = { kind: 'header', bytes: bytes.length, address, ...(address && { port: expect.any(Number) }) };
       expect(parseProxyHeader(bytes)).toEqual(header);
       expect(parseProxyHeader(Buffer.concat([bytes, Buffer.from('GET / HTTP/1.1\r\n')]))).toEqual(header);
       const short = Array.from({ length: bytes.length }, (_, end) => parseProxyHeader(bytes.subarray(0, end)).kind);

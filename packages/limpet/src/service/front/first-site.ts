@@ -1,0 +1,97 @@
+import { join } from 'node:path';
+import { parseResult } from '../ask-service.ts';
+import { Changes, readPresent } from '../changes.ts';
+import { flagsBehindFront } from '../https/domains.ts';
+import { digestOf, formatRecord, type InstalledService, recordFileOf, startArguments } from '../installed-services.ts';
+import { problemOf, runProgram, serviceError } from '../machine.ts';
+import { addressesIn } from '../ports.ts';
+import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../service-files.ts';
+import { Units } from '../units.ts';
+import { checkTakeover, runAsService } from '../upgrade-service.ts';
+import { removeFront, syncFront } from './haproxy.ts';
+import { findInnerPorts, innerPortsOf } from './sites.ts';
+
+/* The second site's install moves the first one behind the front. That changes its ports, and nothing else about it. */
+
+/** The record that the site will have. Throws LIMPET_SERVICE, with the step to take, if it cannot move now. Changes nothing. */
+export async function planMove(site: InstalledService, reserved: readonly number[]): Promise<InstalledService> {
+  try {
+    const connections = checkMove(site);
+    const flags = { ...site.start.flags, ...flagsBehindFront(await findInnerPorts(reserved)) };
+    return { ...site, start: { ...site.start, flags }, front: { sinceMs: 0, connections } };
+  } catch (error) {
+    throw serviceError(
+      `for a second site, ${site.name} has to move behind a front, and cannot yet: ${problemOf(error)}`,
+    );
+  }
+}
+
+/** Returns how many connections the site takes. */
+function checkMove(site: InstalledService): number {
+  const { name, digests, folder, hasReleases } = site;
+  const units = new Units(name);
+  if (!units.isActive)
+    throw serviceError(`it does not run. Run systemctl start ${name}, or limpet service uninstall --service ${name}`);
+  for (const file of [units.service, units.socket].map((unit) => join(unitsFolder, unit)))
+    if (digestOf(readPresent(file) ?? '') !== digests[file])
+      throw serviceError(
+        `${file} was changed by hand. Move your change to systemctl edit, delete the file, and run limpet service install --service ${name}`,
+      );
+  const all = runProgram(['systemctl', 'cat', units.service, units.socket]);
+  if (all.match(/^\s*ExecStart\s*=/gm)?.length !== 1 || addressesIn(all).length !== 2)
+    throw serviceError(
+      `you have set its ExecStart or ListenStream. Take that back: systemctl cat ${name}.service ${name}.socket shows it`,
+    );
+  const checked = runAsService(site, ['check', '--json', ...startArguments({ start: { ...site.start, rest: [] } })]);
+  const { settings } = parseResult(checked.output);
+  if (settings === undefined)
+    throw serviceError(`its settings have a problem, which limpet check --service ${name} shows`);
+  if (settings.behindFront === undefined)
+    throw serviceError(
+      `its Limpet is too old. ${hasReleases ? 'Install this version in its repository, and push that' : `Install this version in ${folder}`}`,
+    );
+  if (settings.proxyProtocol === 'on')
+    throw serviceError(
+      `the front takes no PROXY header. Turn that off in your proxy, and run limpet service install --service ${name} --proxy-protocol off`,
+    );
+  checkTakeover(site, 'check-restart');
+  return settings.connections * settings.balancers;
+}
+
+/** Restarts the site on its inner ports, and starts the front. Otherwise it takes that back, and throws LIMPET_SERVICE. */
+export async function moveSite(moved: InstalledService): Promise<void> {
+  const { name } = moved;
+  const [units, changes] = [new Units(name), new Changes()];
+  const [serviceFile, socketFile] = [join(unitsFolder, units.service), join(unitsFolder, units.socket)];
+  const plan = {
+    ...moved,
+    addresses: Object.values(innerPortsOf(moved)).map((port) => `127.0.0.1:${port}`),
+    stopSeconds: Number(/^TimeoutStopSec=(\d+)/m.exec(readPresent(serviceFile) ?? '')?.[1]),
+    hookCommand: moved.command,
+  };
+  const files = { [serviceFile]: formatServiceUnit(plan), [socketFile]: formatSocketUnit(plan) };
+  const digests = { ...moved.digests };
+  try {
+    units.stop();
+    for (const [path, text] of Object.entries(files)) {
+      changes.write(path, text);
+      digests[path] = digestOf(text);
+    }
+    changes.write(recordFileOf(name), formatRecord({ ...moved, digests }));
+    runProgram(['systemctl', 'daemon-reload']);
+    await syncFront();
+    const journal = units.start();
+    if (journal !== null)
+      throw serviceError(`${name} does not serve behind the front. journalctl -u ${name} says:\n${journal}`);
+  } catch (error) {
+    units.stop();
+    const failures = changes.undo();
+    removeFront();
+    runProgram(['systemctl', 'daemon-reload']);
+    const state =
+      units.start() === null
+        ? `${name} serves as before.`
+        : `${name} does not start as it was either: see journalctl -u ${name}`;
+    throw serviceError([problemOf(error), ...failures, state].join('\n'));
+  }
+}

@@ -1,0 +1,79 @@
+import { httpPort, httpsPort } from '@limpet/core';
+import { domainsOf } from '../https/domains.ts';
+import type { InstalledService, Service } from '../installed-services.ts';
+import { problemOf, serviceError } from '../machine.ts';
+import { isInUse } from '../ports.ts';
+import { moveSite, planMove } from './first-site.ts';
+import { applyFront, isFrontUp, planFront, syncFront } from './haproxy.ts';
+import { assertRecordsAreWhole, innerPortsOf, isAlone, readSites } from './sites.ts';
+
+/** What the install of a site does to the front, if the site is or was behind it. Call `prepare`, and then `finish` or `undo`. */
+export class FrontChange {
+  readonly #plan: Service;
+  readonly #others: readonly InstalledService[];
+  /** The site that has ports 443 and 80 itself, with the record that it is to get. */
+  #first: InstalledService | undefined;
+  /** A killed install may have left this site with those ports, and another behind a front that does not exist. */
+  readonly #isFirst: boolean;
+  #isTouched = false;
+
+  constructor(plan: Service) {
+    this.#plan = plan;
+    this.#others = readSites().filter(({ name }) => name !== plan.name);
+    this.#isFirst = isAlone(plan);
+  }
+
+  /** Throws LIMPET_SERVICE for all that can be known beforehand. Changes nothing. */
+  async prepare(): Promise<void> {
+    const plan = this.#plan;
+    assertRecordsAreWhole(plan.name);
+    if (plan.front === undefined) return;
+    for (const other of this.#others) {
+      const shared = domainsOf(other)
+        .filter((domain) => domainsOf(plan).includes(domain))
+        .join();
+      if (shared !== '')
+        throw serviceError(
+          `the site ${other.name} has ${shared}: choose another name, or first run limpet service install --service ${other.name} --drop-domain ${shared}`,
+        );
+    }
+    planFront([...this.#others, plan]);
+    const first = this.#others.find(isAlone);
+    if (first !== undefined) this.#first = await planMove(first, Object.values(innerPortsOf(plan)));
+    else if (!this.#isFirst && !isFrontUp())
+      for (const port of [httpPort, httpsPort])
+        if (await isInUse(`:${port}`))
+          throw serviceError(
+            `another program listens on port ${port}, which the front needs: stop it for good (ss -ltnp sport = ${port} names it)`,
+          );
+  }
+
+  /** Where the authority's requests for the site's names arrive from now on: at a site that serves its own webroot, or at a port. */
+  async leadChallenges(): Promise<{ readonly site: string } | { readonly port: number }> {
+    if (this.#first !== undefined) return { site: this.#first.name };
+    if (this.#isFirst) return { port: httpPort };
+    this.#isTouched = true;
+    await applyFront([...this.#others, this.#plan]);
+    return { port: innerPortsOf(this.#plan).http };
+  }
+
+  /** Call it when the site serves, and has its record. */
+  async finish(say: (line: string) => void): Promise<void> {
+    this.#isTouched = true;
+    if (this.#first === undefined) return void (await syncFront());
+    const { name } = this.#first;
+    say(
+      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once, and keeps its sessions`,
+    );
+    await moveSite(this.#first);
+  }
+
+  /** Call it when the site has its former record again. Returns what has failed. */
+  async undo(): Promise<readonly string[]> {
+    if (!this.#isTouched) return [];
+    return await syncFront().then(
+      () => [],
+      (error: unknown) => [problemOf(error)],
+    );
+  }
+}
