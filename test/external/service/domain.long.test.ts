@@ -262,12 +262,11 @@ describe('the end of HTTPS', () => {
   });
 
   test('comes with the uninstall, here of a service with only an upstream', async () => {
-    const front = `mkdir -p /srv/front\ncd /srv/front\n/srv/site/node_modules/.bin/limpet service`;
+    const front = 'cd /srv/front\nnpx limpet service';
+    await host.run('mkdir /srv/front\ncp -a /srv/site/node_modules /srv/front');
     await host.run(`${front} install --upstream a=http://127.0.0.1:8080 --admin-port 9191 --domain www.site.test`);
     expect(await host.run('curl -fsS https://www.site.test/secret')).toBe('private');
-    expect(await refusal('--domain site.test')).toContain(
-      '[::]:443 belongs to the service front: put a proxy in front',
-    );
+    expect(await refusal('--domain site.test')).toContain('apt-get install haproxy');
     expect(await host.run(`${front} uninstall`)).toContain('certbot delete --cert-name limpet-front');
     await expectNoRenewal('front');
   });

@@ -84,7 +84,13 @@ export async function writeFiles(folder: string): Promise<string> {
     'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
   for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, old: 'former.tgz' }))
     await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
-  await runOnMachine('npm install --no-audit --cache "$1" $2', join(folder, 'own'), join(srv, 'npm'), queuePackages);
+  // serve is the manual's server for a folder of files.
+  await runOnMachine(
+    'npm install --no-audit --cache "$1" $2 serve',
+    join(folder, 'own'),
+    join(srv, 'npm'),
+    queuePackages,
+  );
   const registry = await runOnMachine('npm config get registry', folder);
   // Debian's npm reads the second file.
   for (const file of ['usr/etc/npmrc', 'etc/npmrc'])

@@ -12,11 +12,12 @@ const serverSteps = [
   'limpet service install --drop-domain shop.example --trust-proxy loopback',
   'systemctl enable --now caddy',
   'apt-get update && apt-get install -y caddy',
-  'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/Caddyfile >/etc/caddy/Caddyfile',
+  'port=8080; sed "s/HOST/shop.example/; s/8080/$port/" node_modules/limpet/docs/deploy/Caddyfile >/etc/caddy/shop.caddy',
+  "grep -qxF 'import *.caddy' /etc/caddy/Caddyfile || printf '\\nimport *.caddy\\n' >>/etc/caddy/Caddyfile",
   'systemctl reload caddy',
   'apt-get update && apt-get install -y nginx certbot',
-  'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/nginx-tls.conf >/etc/nginx/conf.d/shop.conf',
-  "sed -i 's/worker_connections .*/worker_connections 8192;/; 1i worker_rlimit_nofile 8192;' /etc/nginx/nginx.conf",
+  'port=8080; sed "s/HOST/shop.example/; s/8080/$port/" node_modules/limpet/docs/deploy/nginx-tls.conf >/etc/nginx/conf.d/shop.conf',
+  "grep -q worker_rlimit_nofile /etc/nginx/nginx.conf || sed -i 's/worker_connections .*/worker_connections 8192;/; 1i worker_rlimit_nofile 8192;' /etc/nginx/nginx.conf",
   'nginx -t && systemctl reload nginx',
   'curl -i -b ~/cookies -c ~/cookies https://shop.example/',
   'systemctl restart shop',
@@ -52,6 +53,17 @@ const backupSteps = [
   'cd /srv/shop && npx limpet service install',
 ];
 
+/** The section "Several apps" of docs/production.md. */
+const siteSteps = [
+  'apt-get install -y haproxy && systemctl disable --now haproxy',
+  'cd /srv/wiki && npx limpet service install app.mjs --domain wiki.example',
+  "cd /srv/blog && npx limpet service install --as-is 'gunicorn --threads 4 -b 127.0.0.1:$PORT blog.wsgi' --domain blog.example",
+  "cd /srv/docs && npm install serve && npx limpet service install --as-is 'serve -l tcp://127.0.0.1:$PORT public' --domain docs.example",
+  'cd /srv/stats && npx limpet service install --upstream main=http://127.0.0.1:3000 --domain stats.example',
+  'cd / && limpet status',
+  'limpet restart --service blog',
+];
+
 /** The README's quick start, the tutorial, and the load tests. */
 const firstSteps = [
   'npm ci && npm start',
@@ -69,6 +81,7 @@ const firstSteps = [
 export const ranElsewhere: { readonly [command: string]: string } = {
   ...Object.fromEntries(serverSteps.map((command) => [command, 'test/external/service/manual.long.test.ts'])),
   ...Object.fromEntries(backupSteps.map((command) => [command, 'test/external/service/backup.long.test.ts'])),
+  ...Object.fromEntries(siteSteps.map((command) => [command, 'test/external/service/sites.long.test.ts'])),
   'npm ci': '.ci/run',
   'npm test': parts,
   'NODE_OPTIONS=--require=$PWD/test/fixtures/platforms/as-macos.cjs npm test': parts,
