@@ -15,6 +15,7 @@ import {
   findPackageFolder,
   findTsx,
   foldersFrom,
+  interpreters,
   isFile,
   readManifest,
   refuse,
@@ -67,15 +68,6 @@ const typescriptLoaderPattern = /\btsx\b|ts-node|swc|esbuild|tsimp|jiti|-types\b
 /** The flags of node and tsx whose value may be the next word. */
 const valuedFlagPattern =
   /^(?:-r|-C|--(?:require|import|(?:experimental-)?loader|conditions|env-file(?:-if-exists)?|title|disable-warning|dns-result-order|unhandled-rejections|inspect-port|max-http-header-size|icu-data-dir|openssl-config|watch-path|tsconfig|include|exclude|ignore|run))$/;
-/** What runs a file of another language, by its ending. */
-const interpreters: Readonly<Record<string, Words>> = {
-  '.sh': ['sh'],
-  '.py': ['python3'],
-  '.rb': ['ruby'],
-  '.php': ['php'],
-  '.pl': ['perl'],
-  '.jar': ['java', '-jar'],
-};
 
 /** Throws LIMPET_APP_FILE with the remedy if the command cannot be run, LIMPET_APP_TYPESCRIPT or LIMPET_USAGE. */
 export function resolveApp(written: WrittenApp, settings: AppSettings): AppCommand {
@@ -353,7 +345,7 @@ class CommandResolver {
   }
 
   #refusePm2File(file: string): void {
-    const advice = explainPm2File(file);
+    const advice = explainPm2File(file, this.#written.folder);
     if (advice !== null) throw this.#refuse(advice);
   }
 

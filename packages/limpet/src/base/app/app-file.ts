@@ -96,6 +96,16 @@ const indexesOf = (folder: string): readonly string[] => indexNames.map((name) =
 export const foldersFrom = (folder: string): readonly string[] =>
   folder === dirname(folder) ? [folder] : [folder, ...foldersFrom(dirname(folder))];
 
+/** What runs a file of another language, by its ending. */
+export const interpreters: Readonly<Record<string, readonly string[]>> = {
+  '.sh': ['sh'],
+  '.py': ['python3'],
+  '.rb': ['ruby'],
+  '.php': ['php'],
+  '.pl': ['perl'],
+  '.jar': ['java', '-jar'],
+};
+
 export const findPackageFolder = (from: string): string | null =>
   foldersFrom(from).find((folder) => isFile(join(folder, 'package.json'))) ?? null;
 

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { formatCommand } from '../line/shell-line.ts';
 import { resolveApp } from './app-command.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'limpet-pm2-'));
@@ -49,7 +50,7 @@ test('names a command for each app, and a job for those that do not listen', () 
   const said = start('pm2.config.cjs', `module.exports = { apps: [${apps}] };`);
   expect(said.split('\n').slice(1, 3)).toEqual([
     "  cd ./web && limpet start 'npm run serve' --nodes auto --kill-timeout 5000ms --wait-ready",
-    '  limpet start jobs.js --nodes 1 -- --queue mail',
+    '  limpet start jobs.js --nodes 1 --port <PORT> -- --queue mail',
   ]);
   expect(said).toContain("  --job 'cd .. && node jobs.js --queue mail' --kill-signal SIGINT\n");
 });
@@ -85,9 +86,80 @@ test('takes none of several lasting apps for the site, and an only app with a po
   expect(start('pm2.config.js', site)).toContain('  limpet start server.js --nodes 1 --port 3000\n');
 });
 
+test.each([
+  [
+    'ecosystem.config.js',
+    `module.exports = { apps: [
+      { name: 'site', script: 'main.js', env: { NODE_ENV: 'production', PORT: 3000 } },
+      {
+        name: 'mail',
+        cwd: __dirname,
+        script: 'main.js',
+        args: ['--to', "a, b", 30],
+        instances: 2,
+        env: { NODE_ENV: 'production', ROLE: 'secret' },
+      },
+      { name: 'seed', script: 'seed.py', args: '--all now', autorestart: false, env: { NODE_ENV: 'production' } },
+    ] };`,
+  ],
+  [
+    'process.yml',
+    `apps:
+  - name: site
+    script: main.js
+    env:
+      NODE_ENV: production
+      PORT: 3000
+  - env:
+      NODE_ENV: production
+      ROLE: secret
+    name: mail
+    script: main.js
+    args:
+      - --to
+      - a, b
+      - 30
+    instances: 2
+  - name: seed
+    script: seed.py
+    args: --all now # slow
+    autorestart: false
+    env:
+      NODE_ENV: production`,
+  ],
+])("keeps a worker's arguments and its own variables in %s, and says what a job lacks", (name, text) => {
+  const said = start(name, text);
+  expect(said.match(/(?<=--job ).*(?= --kill-signal)/g)).toEqual([
+    "'node main.js'",
+    formatCommand(["ROLE=<value> node main.js --to 'a, b' 30"]),
+    "'python3 seed.py --all now'",
+  ]);
+  expect(said.match(/^\w+ has \w+/gm)).toEqual(['mail has instances', 'seed has autorestart']);
+  expect(said).not.toContain('secret');
+});
+
+test.each([
+  ["script: 'gunicorn', args: 'shop.wsgi', watch: true", "--as-is 'gunicorn shop.wsgi' --nodes 1"],
+  ["script: 'app.py', interpreter: 'venv/bin/python'", "--as-is 'venv/bin/python app.py' --nodes 1"],
+  ["script: 'www', args: ['-v']", 'www --nodes 1 -- -v'],
+  ["script: 'app.js', node_args: ['-r', 'dotenv/config']", "app.js --nodes 1 --node-args '-r dotenv/config'"],
+])('runs { %s } as it is only if it is no Node app', (app, words) => {
+  writeFileSync(join(folder, 'www'), '#!/usr/bin/env node\n');
+  expect(start('pm2.config.js', `module.exports = { apps: [{ ${app} }] };`)).toContain(`  limpet start ${words}\n`);
+});
+
+test('shows a gap for each value of a worker that is an expression', () => {
+  const worker = "script: 'w.js', cwd: path.join(__dirname, 'w'), args: ['-n', count], env: { ...common }";
+  const said = start('pm2.config.js', `module.exports = { apps: [{ script: 'a.js' }, { ${worker} }] };`);
+  expect(said).toContain("--job 'cd <cwd> && <variables> node w.js <args>'");
+  expect(said).toContain('Fill in');
+});
+
 test('takes no expression for a value', () => {
   const text = "module.exports = { apps: [{ script, instances: cpus, watch: '.', env: { PORT: port } }] };";
-  expect(start('ecosystem.config.js', text)).toContain('  limpet start <file> --nodes auto --watch\n');
+  expect(start('ecosystem.config.js', text)).toContain(
+    '  limpet start <file> --nodes <instances> --port <PORT> --watch\n',
+  );
   expect(start('ecosystem.config.js', "module.exports = require('./apps');")).toContain('docs/migration.md#from-pm2');
 });
 

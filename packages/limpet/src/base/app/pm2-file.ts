@@ -1,106 +1,217 @@
-/** Translates a process file of pm2. The file is searched and never run, because root may be the one who asks. */
+/**
+ * Translates a process file of pm2. The file is searched and never run, because root may be the one who asks. A value that is not written
+ * out becomes a gap, such as `<args>`.
+ */
 
 import { readFileSync } from 'node:fs';
-import { basename, extname, relative } from 'node:path';
+import { basename, dirname, extname, relative, resolve } from 'node:path';
 import { attempt } from '@limpet/core';
 import { formatCommand } from '../line/shell-line.ts';
+import { interpreters, isFile } from './app-file.ts';
 
 /** The endings by which pm2 tells its own files from apps, and the usual names. */
 const namePattern = /\.(?:json5?|ya?ml|config\.[cm]?js)$|^(?:ecosystem|pm2)\b.*\.[cm]?js$/i;
-
-/** Limpet's flags by pm2's keys. */
-const flagsByKey = {
-  PORT: '--port',
-  max_memory_restart: '--max-memory',
-  listen_timeout: '--ready-timeout',
-  kill_timeout: '--kill-timeout',
-  node_args: '--node-args',
-};
-
-/** The value of a key in JavaScript, JSON or YAML, if it is written out. In YAML, a line may have a string without quotes. */
-function readValue(text: string, key: string): string | undefined {
-  const value = String.raw`(?:(["'\x60])([^"'\x60$\n]*)\1|([\w./-]+))[ \t]*(?:[,}#\r\n]|//|$)`;
-  const [, , quoted, bare] = new RegExp(String.raw`(?<![\w.])${key}["']?\s*:[ \t]*${value}`).exec(text) ?? [];
-  const isYaml = !/[{}]/.test(text);
-  return quoted ?? (isYaml || /^(?:-?\d+|true|false)$/.test(bare ?? '') ? bare : undefined);
-}
-
-/** What pm2 runs a script with, by its ending. Any other is a program. */
-const interpreters: Readonly<Record<string, string>> = {
-  '.js': 'node',
-  '.cjs': 'node',
-  '.mjs': 'node',
-  '.ts': 'node',
-  '.py': 'python3',
-  '.sh': 'bash',
-  '.rb': 'ruby',
-  '.php': 'php',
-};
-
-/** With `autorestart`, `cron_restart` only restarts an app that runs all the time. A sixth field, for the seconds, comes first. */
-function readSchedule(text: string): string | undefined {
-  if (readValue(text, 'autorestart') !== 'false' || !/\bcron_restart\b/.test(text)) return undefined;
-  const written =
-    readValue(text, 'cron_restart') ?? /\bcron_restart: +([\d@][^#\r\n]*)/.exec(text)?.[1] ?? '<schedule>';
-  return written.trim().replace(/^\d+\s+(?=(?:\S+\s+){4}\S+$)/, '');
-}
-
-/** The flag that runs this app beside `site`. */
-function translateJob(text: string, site: string): readonly string[] {
-  const [script = '<file>', args, nodeArgs, named] = ['script', 'args', 'node_args', 'interpreter'].map((key) =>
-    readValue(text, key),
-  );
-  const folder = relative(readValue(site, 'cwd') ?? '.', readValue(text, 'cwd') ?? '.');
-  const interpreter = named === 'none' ? undefined : (named ?? interpreters[extname(script)]);
-  const enter = folder === '' ? undefined : `${formatCommand(['cd', folder])} &&`;
-  // A script with blanks is a whole command.
-  const program = /\s/.test(script) ? [script] : [interpreter, interpreter && nodeArgs, script];
-  return ['--job', [readSchedule(text), enter, ...program, args].filter(Boolean).join(' ')];
-}
-
+const gapPattern = /^<\w+>$/;
+const quoted = String.raw`"([^"\\\n]*)"|'([^'\\\n]*)'|\x60([^\x60\\$\n]*)\x60`;
 /** pm2 ends its apps with SIGINT. */
 const killSignal = ['--kill-signal', 'SIGINT'];
 
-function translateApp(text: string, jobs: readonly string[] = []): string {
-  const [script = '<file>', cwd, args] = ['script', 'cwd', 'args'].map((key) => readValue(text, key));
-  const instances = /\binstances\b/.test(text) ? (readValue(text, 'instances') ?? 'max') : '1';
-  const words = ['--nodes', /^[1-9]\d*$/.test(instances) ? instances : 'auto'];
-  for (const [key, flag] of Object.entries(flagsByKey)) {
-    const value = readValue(text, key);
-    if (value !== undefined) words.push(flag, key.endsWith('timeout') ? `${value}ms` : value);
+const formatWords = (words: readonly string[]): string =>
+  words.map((word) => (gapPattern.test(word) ? word : formatCommand([word]))).join(' ');
+
+/** The part of the file that describes one app. */
+class Pm2App {
+  readonly #text: string;
+  readonly #isYaml: boolean;
+  readonly #file: string;
+  /** The folder of the command. */
+  readonly #folder: string;
+
+  constructor(text: string, file: string, folder: string) {
+    this.#text = text;
+    this.#isYaml = /\.ya?ml$/i.test(file);
+    this.#file = file;
+    this.#folder = folder;
   }
-  if (readValue(text, 'wait_ready') === 'true') words.push('--wait-ready');
-  if (/\bwatch["']?\s*:\s*(?:true|["'[])/.test(text)) words.push('--watch');
-  if (jobs.length > 0) words.push(...jobs.flatMap((job) => translateJob(job, text)), ...killSignal);
-  // With a program such as npm as the script, the arguments are part of the command.
-  const isCommand = args !== undefined && /^[\w-]+$/.test(script);
-  const app = script === '<file>' ? script : formatCommand([isCommand ? `${script} ${args}` : script]);
-  const rest = args === undefined || isCommand ? '' : ` -- ${args}`;
-  return `${cwd === undefined ? '' : `${formatCommand(['cd', cwd])} && `}limpet start ${app} ${formatCommand(words)}${rest}`;
+
+  /** What follows the key and its colon. Empty for `{ script }`. */
+  #after(key: string): string | undefined {
+    const pattern = String.raw`(?:^|[{,])[\s"']*${key}["']?[ \t]*(?::[ \t]*(.*)|(?=[,}]|$))`;
+    const match = new RegExp(pattern, 'ms').exec(this.#text);
+    return match === null ? undefined : (match[1] ?? '');
+  }
+
+  #readScalar(text: string): string | undefined {
+    const end = this.#isYaml ? '(?: +#.*| *)$' : String.raw`[ \t]*(?:[,}]|//|$)`;
+    const bare = this.#isYaml ? String.raw`([^\s"'[{&*|>#].*?)` : String.raw`(-?\d+|true|false)`;
+    const [line = ''] = (this.#isYaml ? text : text.trimStart()).split(/\r?\n/);
+    return new RegExp(`^(?:${quoted}|${bare})${end}`).exec(line)?.slice(1).join('');
+  }
+
+  #readList(text: string): readonly string[] | undefined {
+    const inline = /^\[([^\]]*)\][ \t]*(?:[,}#\r\n]|\/\/|$)/.exec(text)?.[1]?.match(/(?:"[^"]*"|'[^']*'|[^,])+/g);
+    const items =
+      inline ?? /^(?:\r?\n +- .*)+/.exec(text)?.[0].split(/\r?\n +- /) ?? (text.startsWith('[]') ? [] : null);
+    const words = items?.filter((item) => item.trim() !== '').map((item) => this.#readScalar(item.trim()));
+    return words?.every((word) => word !== undefined) ? words : undefined;
+  }
+
+  /** Undefined without the key. A list becomes the words of a shell. */
+  read(key: string): string | undefined {
+    const text = this.#after(key);
+    if (text === undefined) return undefined;
+    const list = this.#readList(text);
+    if (list !== undefined) return formatCommand(list) || undefined;
+    if (key === 'cwd' && /^__dirname\s*[,}]/.test(text))
+      return relative(this.#folder, dirname(this.#file)) || undefined;
+    return this.#readScalar(text) ?? `<${key}>`;
+  }
+
+  /** The entries of `env`, `env_production` and so on, each as it is written. */
+  get variables(): readonly string[] {
+    const blocks = this.#isYaml
+      ? this.#text.matchAll(/^( *)env\w*:(.*(?:\r?\n\1 +\S.*)*)/gm)
+      : this.#text.matchAll(/(\b)env(?:_\w+)?["']?\s*:\s*(\{(?:\$\{[^}]*\}|[^}])*|[^,}\n]+)/g);
+    const entries = [...blocks].flatMap(
+      ([, , block = '']) => block.match(/(?:"[^"]*"|'[^']*'|`[^`]*`|[^,{}\n])+/g) ?? [],
+    );
+    return entries.map((entry) => entry.trim()).filter((entry) => !/^(?:$|\/\/|["']?PORT\b)/.test(entry));
+  }
+
+  /** With `autorestart`, `cron_restart` only restarts an app that runs all the time. A sixth field, for the seconds, comes first. */
+  get schedule(): string | undefined {
+    if (this.read('autorestart') !== 'false') return undefined;
+    return this.read('cron_restart')?.replace(/^\d+\s+(?=(?:\S+\s+){4}\S+$)/, '');
+  }
+
+  get #script(): string {
+    const script = this.read('script');
+    return script === undefined || gapPattern.test(script) ? '<file>' : script;
+  }
+
+  /** Undefined if the script is a program, or a whole command with blanks. */
+  get #interpreter(): string | undefined {
+    const [named, ending] = [this.read('interpreter'), extname(this.#script)];
+    if (named === 'none' || /\s/.test(this.#script)) return undefined;
+    const usual =
+      /^\.[cm]?[jt]sx?$/.test(ending) || this.#script === '<file>' ? 'node' : interpreters[ending]?.join(' ');
+    return named ?? (ending === '.sh' ? 'bash' : usual);
+  }
+
+  /** Whether it is no Node app, which Limpet could load. */
+  get isAsIs(): boolean {
+    const [program = ''] = (this.#interpreter ?? this.#script).split(/\s/);
+    if (/^(?:node|nodejs|tsx|ts-node|npm|npx|pnpm|yarn)$/.test(basename(program)) || program.includes('node_modules/'))
+      return false;
+    if (isFile(this.#pathOf(`node_modules/.bin/${program}`))) return false;
+    const path = this.#pathOf(program);
+    return !(isFile(path) && /^#!.*\bnode\b/.test(attempt(() => readFileSync(path, 'latin1'), '')));
+  }
+
+  #pathOf(name: string): string {
+    return resolve(this.#folder, this.read('cwd') ?? '.', name);
+  }
+
+  get #nodeArgs(): string | undefined {
+    return this.read('node_args') ?? this.read('interpreter_args');
+  }
+
+  /** The line for a shell in the app's folder. */
+  get #command(): string {
+    const [interpreter, script] = [this.#interpreter, this.#script];
+    // pm2 looks in the app's folder first, and a shell only in PATH.
+    const path = !interpreter && !script.includes('/') && isFile(this.#pathOf(script)) ? `./${script}` : script;
+    const program = /\s/.test(script) ? [script] : [interpreter, interpreter && this.#nodeArgs, formatWords([path])];
+    return [...program, this.read('args')].filter(Boolean).join(' ');
+  }
+
+  /** The flag that runs it beside `site`. `shared`: the variables that all apps have. No value is printed, because it may be a secret. */
+  translateJob(site: Pm2App, shared: readonly string[]): readonly string[] {
+    const [from = '.', to = '.'] = [site.read('cwd'), this.read('cwd')];
+    const isUnknown = site !== this && [from, to].some((one) => gapPattern.test(one));
+    const folder = isUnknown ? '<cwd>' : relative(resolve(this.#folder, from), resolve(this.#folder, to));
+    const own = this.variables
+      .filter((entry) => !shared.includes(entry))
+      .map((entry) => /^["']?(\w+)["']?\s*:/.exec(entry)?.[1]?.concat('=<value>') ?? '<variables>');
+    const words = [this.schedule, folder && `${formatWords(['cd', folder])} &&`, ...new Set(own), this.#command];
+    return ['--job', words.filter(Boolean).join(' ')];
+  }
+
+  /** What a job does differently. */
+  get jobNotes(): readonly string[] {
+    const name = this.read('name') ?? this.#script;
+    const many = `${name} has instances, but a job is one process. For more, give its line several times, each with a name: 'a: …', 'b: …'.`;
+    const once = `${name} has autorestart: false, but a job without a schedule is always started again. To run it once, use limpet run.`;
+    return [
+      ...((this.read('instances') ?? '1') === '1' ? [] : [many]),
+      ...(this.read('autorestart') === 'false' && this.schedule === undefined ? [once] : []),
+    ];
+  }
+
+  /** The command that runs it as the site. */
+  translate(jobFlags: readonly string[] = []): string {
+    const { isAsIs } = this;
+    const [script, cwd, args, instances = '1'] = [
+      this.#script,
+      this.read('cwd'),
+      this.read('args'),
+      this.read('instances'),
+    ];
+    const readTime = (key: string) => this.read(key)?.replace(/^\d+$/, '$&ms');
+    const values = {
+      '--nodes': /^(?:max|0|-\d+)$/.test(instances) ? 'auto' : instances,
+      '--port': this.read('PORT'),
+      '--max-memory': this.read('max_memory_restart'),
+      '--ready-timeout': readTime('listen_timeout'),
+      '--kill-timeout': readTime('kill_timeout'),
+      '--node-args': isAsIs ? undefined : this.#nodeArgs,
+    };
+    const words = Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+    if (!isAsIs && this.read('wait_ready') === 'true') words.push('--wait-ready');
+    if (!isAsIs && (this.read('watch') ?? 'false') !== 'false') words.push('--watch');
+    if (jobFlags.length > 0) words.push(...jobFlags, ...killSignal);
+    // With a program such as npm as the script, the arguments are part of the command.
+    const isCommand = isAsIs || /\s/.test(script) || (/^[\w-]+$/.test(script) && !isFile(this.#pathOf(script)));
+    const app = [...(isAsIs ? ['--as-is'] : []), isCommand ? this.#command : script];
+    const rest = args === undefined || isCommand ? '' : ` -- ${args}`;
+    return `${cwd === undefined ? '' : `${formatWords(['cd', cwd])} && `}limpet start ${formatWords([...app, ...words])}${rest}`;
+  }
 }
 
-/** What to run instead of this file; null if it is no file of pm2. */
-export function explainPm2File(file: string): string | null {
+/** What to run in `folder` instead of this file; null if it is no file of pm2. */
+export function explainPm2File(file: string, folder: string): string | null {
   if (!namePattern.test(basename(file))) return null;
   const text = attempt(() => new TextDecoder().decode(readFileSync(file)), '').replace(/^\s*(?:\/\/|#).*/gm, '');
-  const apps = text.split(/\}\s*,\s*\{|^\s*- (?=\w+\s*:)/m).filter((part) => /\bscript["']?\s*[:,}]/.test(part));
+  const appOf = (part: string): Pm2App => new Pm2App(part, file, folder);
+  const apps = text
+    .replace(/^( *)- (?=\w+\s*:(?:\s|$))/gm, '\0$1  ')
+    .split(/(?<=\})\s*,\s*(?=\{)|\0/)
+    .map(appOf)
+    .filter((app) => app.read('script') !== undefined);
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
   const isOnlySite = apps.length === 1 && /\bPORT\b/.test(text);
-  const scheduled = isOnlySite ? [] : apps.filter((app) => readSchedule(app) !== undefined);
+  const scheduled = isOnlySite ? [] : apps.filter((app) => app.schedule !== undefined);
   const lasting = apps.filter((app) => !scheduled.includes(app));
-  const first = lasting[0] ?? (apps.length === 0 ? text : '');
+  const first = lasting[0] ?? appOf(apps.length === 0 ? text : '');
   const hasSeveral = lasting.length > 1;
-  return [
+  const shared = first.variables.filter((entry) => apps.every(({ variables }) => variables.includes(entry)));
+  const flagOf = (app: Pm2App): readonly string[] => app.translateJob(first, shared);
+  const lines = [
     "Limpet does not read pm2's files. Run this instead:",
-    ...(hasSeveral ? lasting.map((app) => `  ${translateApp(app)}`) : [`  ${translateApp(first, scheduled)}`]),
+    ...(hasSeveral
+      ? lasting.map((app) => `  ${app.translate()}`)
+      : [`  ${first.translate(scheduled.flatMap(flagOf))}`]),
+    ...(lasting.some(({ isAsIs }) => isAsIs) ? ['With --as-is, have the command listen on 127.0.0.1:$PORT.'] : []),
     ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
     ...(hasSeveral
       ? [
           'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
           "An app that does not listen, such as a queue's worker, is a job. Add its line from these to the site's command instead:",
-          ...apps.map((app) => `  ${formatCommand([...translateJob(app, first), ...killSignal])}`),
+          ...apps.map((app) => `  ${formatCommand([...flagOf(app), ...killSignal])}`),
         ]
       : []),
-    'The other settings are in docs/migration.md#from-pm2',
-  ].join('\n');
+    ...(hasSeveral ? apps : scheduled).flatMap(({ jobNotes }) => jobNotes),
+  ];
+  const gaps = lines.some((line) => /<\w+>/.test(line)) ? ['Fill in what stands between < and >.'] : [];
+  return [...lines, ...gaps, 'The other settings are in docs/migration.md#from-pm2'].join('\n');
 }
