@@ -19,6 +19,7 @@ const started = {
   cli: 'limpet/dist/cli/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
   relay: 'limpet/dist/relay/main.js',
+  'test-runner': 'limpet/dist/base/deploy-test/runner-main.js',
   'trial-compile': 'worker/dist/trial/compile-main.js',
   'drill-app': 'limpet/dist/drill/app.js',
   'baseline-node': 'limpet/dist/drill/compare/baseline-node.js',

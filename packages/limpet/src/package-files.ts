@@ -11,5 +11,6 @@ export const packageFiles = {
   /** Only a clone has it. */
   demo: own('../demo/dist/app.js'),
   drillApp: own('bundle/drill-app.js'),
+  testRunner: own('bundle/test-runner.js'),
   baselineNode: own('bundle/baseline-node.js'),
 } as const;

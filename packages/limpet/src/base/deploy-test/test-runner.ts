@@ -1,26 +1,19 @@
-import { type SpawnOptions, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { duration } from '@limpet/config';
+import { packageFiles } from '../../package-files.ts';
 import { flag, type Invocation, usageError } from '../line/command.ts';
 import { readFlag } from '../line/flag-values.ts';
 
 /*
- * The runner is a shell that runs the command of `--test` as the caller. It starts before Limpet gives up root's rights, and its link may
- * then belong to the service's user. So all that it accepts over that link is the number of a port. It replies with the exit code.
+ * The runner is a process that runs the command of `--test` as the caller. It starts before Limpet gives up root's rights, and its link may
+ * then belong to the service's user. So all that it accepts over that link is the number of a port. It replies with the exit code,
+ * and ends the command's processes when the link closes.
  */
 
 /** Names the descriptor under which a process has inherited the link to a runner. */
 export const runnerVariable = 'LIMPET_TEST_RUNNER_FD';
-
-/** When the link closes, even because Limpet was killed, the command and its children get SIGTERM, and SIGKILL two seconds later. */
-const script = `
-read -r port <&3 || exit
-case $port in '' | *[!0-9]*) exit ;; esac
-(trap '' TERM; read -r _ <&3; kill -TERM 0; sleep 2; kill -KILL 0) >/dev/null 2>&1 &
-BASE_URL=http://127.0.0.1:$port /bin/sh -c "$1" 3>&-
-echo $? >&3
-kill -KILL 0`;
 
 export interface TestCommand {
   readonly command: string;
@@ -56,13 +49,13 @@ export function openTestRunner({ flags, environment }: Pick<Invocation, 'flags' 
   return link.on('error', () => {}).unref();
 }
 
-export function startRunner(command: string, asJson: boolean, place?: Pick<SpawnOptions, 'cwd' | 'env'>): Socket {
-  const runner = spawn('/bin/sh', ['-c', script, 'limpet', command], {
-    ...place,
-    // `kill 0` signals a process group, which must be the runner's own.
+export function startRunner(line: string, asJson: boolean, place = { cwd: process.cwd(), env: process.env }): Socket {
+  const runner = spawn(process.execPath, [packageFiles.testRunner], {
+    // It has to outlive a Ctrl-C.
     detached: true,
-    stdio: ['ignore', asJson ? 2 : 1, 2, 'pipe'],
+    stdio: ['pipe', asJson ? 2 : 1, 2, 'pipe'],
   });
+  runner.stdin?.on('error', () => {}).end(JSON.stringify({ line, ...place }));
   const link = runner.stdio[3] as Socket;
   runner.on('error', () => link.destroy()).unref();
   return link;
