@@ -184,6 +184,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: limpet, instance: a, process: j2 }
             exp_annotations:
-              summary: "The job j2 keeps failing, or its last run has failed."
+              summary: "The job j2 keeps failing, or its run is overdue or has failed."
       - eval_time: 11m
         alertname: LimpetJobFails

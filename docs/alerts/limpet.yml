@@ -35,7 +35,7 @@ groups:
         expr: limpet_job_failing == 1
         labels: { severity: warning }
         annotations:
-          summary: "The job {{ $labels.process }} keeps failing, or its last run has failed."
+          summary: "The job {{ $labels.process }} keeps failing, or its run is overdue or has failed."
       - alert: LimpetErrors
         expr: |
           sum by (job, instance) (rate(limpet_requests_total{code=~"5.."}[5m]))

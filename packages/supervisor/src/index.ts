@@ -1,6 +1,7 @@
 export type * from './base/api-types.ts';
 export { type AppVersion, type DesiredState, initialDesiredState } from './base/desired-state.ts';
 export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from './base/events.ts';
+export type { JobRecord, StoredJobs } from './base/job-record.ts';
 export { askCluster, findRunningVersions } from './client/ask-cluster.ts';
 export { findCertificateWarnings, findFileErrors } from './client/find-file-errors.ts';
 export { refuseWaiting } from './client/refuse-waiting.ts';
@@ -15,6 +16,7 @@ export type { NodeStatus, Snapshot, Status, VersionStatus } from './cluster/stat
 export { findUnfinished } from './cluster/takeover/upgrade.ts';
 export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
+export { type JobEffect, type JobEvent, JobMachine } from './rules/job-machine.ts';
 export { stableUptimeMs } from './rules/operations/back-off.ts';
 export type * from './rules/operations/events.ts';
 export { OperationMachine, operationTickMs } from './rules/operations/machine.ts';

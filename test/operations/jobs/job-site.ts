@@ -15,14 +15,14 @@ const note = (what) => fs.appendFileSync(process.env.SITE + '/notes', what + ' $
 
 const soundApp = "require('node:http').createServer((_, res) => res.end()).listen(process.env.PORT);";
 
-/** `worker` ends at a signal, and `report` by itself. Both first wait while the file `hold` exists. */
+/** `worker` ends at a signal, and `report` by itself. Both first wait while the file `hold` exists. Any other ends at a signal, without a note. */
 const jobOf = (release: string): string => `${noteOf(release)}
 const [, , name, code] = process.argv;
 const end = () => setInterval(() => fs.existsSync(process.env.SITE + '/hold') || process.exit(note(name + ' ends') ?? Number(code ?? 0)), 20);
 process.once(process.env.SIGNAL ?? 'SIGTERM', () => name === 'worker' ? end(note('worker closes')) : process.exit(1));
 console.log('hello from', process.env.LIMPET_APP_VERSION);
 note(name + ' begins');
-if (name === 'worker') setInterval(() => {}, 1000);
+if (name !== 'report') setInterval(() => {}, 1000);
 else end();`;
 
 /** The shell stays as the parent of Node, and ends before it at a signal. */
@@ -75,7 +75,7 @@ export class JobSite {
   }
 
   /** Expects exactly these notes since the last call, and returns the pid of the last. */
-  async next(...expected: readonly string[]): Promise<number> {
+  async next(...expected: readonly [string, ...string[]]): Promise<number> {
     const file = join(this.folder, 'notes');
     const read = () => (existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(this.#seen, -1) : []);
     await waitUntil(() => read().length >= expected.length, { what: expected.join() });
@@ -87,7 +87,7 @@ export class JobSite {
 }
 
 /** The notes of a worker that is replaced. */
-export const replaced = (from: string, to: string): readonly string[] => [
+export const replaced = (from: string, to: string): readonly [string, ...string[]] => [
   `worker closes ${from}`,
   `worker ends ${from}`,
   `worker begins ${to}`,

@@ -6,6 +6,7 @@ import type { SpawnedCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning, killAll } from '../../support/processes.ts';
+import { fetchAdmin } from '../../support/status.ts';
 import { killSupervisor } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
@@ -19,6 +20,11 @@ async function startWorker(...args: Parameters<JobSite['start']>) {
   site.list(workerLine, rareLine);
   const cluster = await site.start(...args);
   return { site, cluster, pid: await site.next('worker begins one') };
+}
+
+/** The status shows a start or a signal at once, but the notes only when the process has come that far. */
+async function expectFirstWorker(cluster: SpawnedCluster): Promise<void> {
+  expect((await cluster.status()).jobs?.[0]).toMatchObject({ state: 'running', restarts: 0, lastEnd: null });
 }
 
 describe('the code of a job', () => {
@@ -50,7 +56,7 @@ describe('the code of a job', () => {
     await site.next('report begins one', 'report ends one');
     await operate(cluster, 'rollback');
     expect(await deploy).toContain('rolled back');
-    await site.next();
+    await expectFirstWorker(cluster);
   });
 
   test('ends before the only node migrates, and a scheduled run finishes with it', async () => {
@@ -91,16 +97,21 @@ describe('the code of a job', () => {
 describe('a job without its supervisor', () => {
   test('is taken over, started again after its crash, and ended by a stop with its signal', async () => {
     const options = { nodes: 1, flags: ['--kill-signal', 'SIGINT'], env: { SIGNAL: 'SIGINT' } };
-    const { site, cluster, pid } = await startWorker(options);
+    const site = new JobSite();
+    site.list(workerLine, rareLine, '0 0 29 2 * node job.cjs left &');
+    const cluster = await site.start(options);
+    const pid = await site.next('worker begins one');
     await killSupervisor(cluster);
     const next = await site.start(options);
     await expectJob(next, 'j1', { state: 'running', restarts: 0 });
     process.kill(pid, 'SIGKILL');
     const last = await site.next('worker begins one');
+    await operate(next, 'restart', 'j3');
+    const left = await site.next('left begins one');
     await killSupervisor(next);
     expect(await operate(next, 'stop')).toContain('j1');
     await site.next('worker closes one', 'worker ends one');
-    expect(isRunning(last)).toBe(false);
+    expect([last, left].filter(isRunning)).toEqual([]);
   });
 
   test('is replaced by the next start if it has outlived all nodes', async () => {
@@ -122,7 +133,7 @@ test('a reload knows the jobs by their lines, and keeps them if a line is wrong'
   await expectJob(cluster, 'j2', { schedule: '@yearly' });
   site.list('61 * * * * true');
   await expect(operate(cluster, 'reload')).rejects.toThrow('minute: 61');
-  await site.next();
+  await expectFirstWorker(cluster);
   site.list('node job.cjs worker');
   await operate(cluster, 'reload');
   await site.next(...replaced('one', 'one'));
@@ -160,7 +171,7 @@ test('--max-memory restarts a job whose child grows, and names one that is above
   expect(await operate(cluster, 'status')).toContain('warning: j2 needs more than --max-memory 200m');
 });
 
-test('a scheduled run is skipped beside the one before, and neither repeated nor made up for', async () => {
+test('a scheduled run is skipped beside the one before, which is overdue then, and is neither repeated nor made up for', async () => {
   const site = new JobSite();
   const file = join(site.folder, 'clock');
   const setClock = (time: string): void => {
@@ -179,8 +190,13 @@ test('a scheduled run is skipped beside the one before, and neither repeated nor
   await site.next('report begins one');
   setClock('02T03:17');
   await printed(cluster, 'a run of j1 is skipped, because the run before it has not ended');
+  await expectJob(cluster, 'j1', { isOverdue: true, failure: expect.stringContaining('limpet kill j1') });
+  expect((await fetchAdmin(cluster.adminUrl, '/metrics')).body).toContain('limpet_job_failing{process="j1"} 1');
+  await operate(cluster, 'restart', 'j1');
+  await site.next('report begins one');
   site.letGo();
   await site.next('report ends one');
+  await expectNext(cluster, '03');
 
   setClock('03T03:17');
   await site.next('report begins one', 'report ends one');
@@ -197,8 +213,14 @@ test('a scheduled run is skipped beside the one before, and neither repeated nor
   await expectJob(cluster, 'j1', { failure: expect.stringContaining('exit 1') });
   await cluster.stop();
   setClock('04T03:17:01');
-  await expectNext(await site.start(options), '05');
-  await site.next();
+  cluster = await site.start(options);
+  await expectNext(cluster, '05');
+  // The supervisor writes this line before the command may begin.
+  expect((await operate(cluster, 'logs', 'j1')).match(/(?<=begins a run at )\S+/g)).toEqual([
+    '2040-01-01',
+    '2040-01-02',
+    '2040-01-03',
+  ]);
 });
 
 test('a drill and the test of a deploy run no job', async () => {
@@ -212,5 +234,61 @@ test('a drill and the test of a deploy run no job', async () => {
     env: { SITE: site.folder },
   });
   expect(code, stdout + stderr).toBe(0);
-  await site.next();
+  await expectFirstWorker(cluster);
+  // A job of those clusters would have begun seconds before this one.
+  await operate(cluster, 'restart', 'j2');
+  await site.next('report begins one', 'report ends one');
+});
+
+test('a drain lets a scheduled run finish, and lasts through a deploy and a stop', async () => {
+  const site = new JobSite();
+  site.list(`worker: ${workerLine}`, `report: ${rareLine}`);
+  let cluster = await site.start({ nodes: 1 });
+  await site.next('worker begins one');
+  await operate(cluster, 'drain', 'worker');
+  await site.next('worker closes one', 'worker ends one');
+  site.hold();
+  await operate(cluster, 'restart', 'report');
+  await site.next('report begins one');
+  const drain = operate(cluster, 'drain', 'report');
+  await expectJob(cluster, 'report', { state: 'running', isDrained: true, nextRunAtMs: null });
+  site.letGo();
+  await drain;
+  await site.next('report ends one');
+  await expect(operate(cluster, 'restart', 'report')).rejects.toThrow('limpet undrain report');
+  await expect(operate(cluster, 'drain', 'repot')).rejects.toThrow('the jobs report, worker');
+
+  site.release('two');
+  await operate(cluster, 'deploy');
+  await cluster.stop();
+  cluster = await site.start({ nodes: 1 });
+  expect((await cluster.status()).jobs).toMatchObject([{ state: 'drained' }, { state: 'drained' }]);
+  await operate(cluster, 'undrain', 'worker');
+  await site.next('worker begins two');
+});
+
+test.each([
+  [[], 'app.cjs', (file: string) => file],
+  [['--as-is', '--adopt-sessions', 'off'], 'node app.cjs', (file: string) => `node ${file}`],
+])('with %j, a deploy from another folder has to say where the jobs work', async (flags, app, appOf) => {
+  const site = new JobSite();
+  site.release('two');
+  site.list(workerLine);
+  const through = (command: readonly string[]) => ['sh', '-c', 'cd one && exec "$@"', '-', ...command];
+  const cluster = await site.start({ nodes: 1, app, flags, through });
+  await site.next('worker begins one');
+  const deploy = async (file: string, ...words: readonly string[]) => {
+    const folder = join(site.folder, 'one');
+    const { code, stderr } = await runLimpet(['deploy', appOf(file), ...words, '--run-dir', cluster.runDir], {
+      folder,
+    });
+    return code === 0 ? 'done' : /Give --cwd/.test(stderr) ? 'refused' : stderr;
+  };
+  expect(await deploy('../two/app.cjs')).toBe('refused');
+  await expectFirstWorker(cluster);
+  expect(await deploy('./app.cjs')).toBe('done');
+  await site.next(...replaced('one', 'one'));
+  expect(await deploy('../two/app.cjs', '--cwd', '../two')).toBe('done');
+  await site.next(...replaced('one', 'two'));
+  expect(await deploy('../two/app.cjs')).toBe('refused');
 });

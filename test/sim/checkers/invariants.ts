@@ -28,6 +28,7 @@ export const invariants = {
     'No operation ends a worker that gets requests, unless it is the only one. When faults stop, every operation ends and a version serves, unless its start has outlasted the ready timeout. A restart then mends the cluster.',
   single:
     'A node never has two processes. With a single node, two processes never serve at once, and only with `--over 0s` do two run the app.',
+  jobs: 'A job never runs beside itself, also after an edit of its line, nor while it is drained, nor with old code when the only node starts a new version. A scheduled run is cut only on request. When faults stop, each other job runs the main version.',
   opening:
     'An opening that waits for a state of the cluster gets to cause its fault. Otherwise its seed would pass and test nothing.',
   crash: 'The product throws no unexpected error.',

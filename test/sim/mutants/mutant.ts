@@ -28,6 +28,7 @@ export const rules = [
   'rollout',
   'single node',
   'verdict',
+  'jobs',
 ] as const;
 export type Rule = (typeof rules)[number];
 

@@ -70,4 +70,20 @@ export const operationMutants: readonly Mutant[] = [
     replace: 'versions[0]?.name === name',
     why: 'The version may not even have started, and can still be rolled back.',
   },
+  {
+    name: 'an edited job does not wait for its run under another name',
+    rule: 'jobs',
+    file: 'packages/supervisor/dist/rules/job-machine.js',
+    find: 'other.run?.awaitedBy?.includes(job.name)',
+    replace: 'false',
+    why: 'The job runs twice at once.',
+  },
+  {
+    name: 'the only node does not wait for the jobs',
+    rule: 'jobs',
+    file: `${rules}/stop-first.js`,
+    find: "others === 'ending' || hasJobs",
+    replace: "others === 'ending'",
+    why: 'The new version migrates the database under a worker with the old code.',
+  },
 ];

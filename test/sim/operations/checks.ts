@@ -1,4 +1,5 @@
 import type { OperationEffect } from '@limpet/supervisor';
+import { findOldJob } from './jobs.ts';
 import type { OperationsWorld } from './world.ts';
 
 // The checks `serving` and `single` while faults happen. They read the processes and the disk, and not what the rules remember.
@@ -10,6 +11,8 @@ export function checkEffect(world: OperationsWorld, effect: OperationEffect): vo
     const { id } = effect.worker.slot;
     const other = world.workers.find(({ node, process }) => node === id && process.isAlive);
     if (other !== undefined) world.fail('single', `${id} is started while ${other.process.name} runs`);
+    const clash = findOldJob(world, effect.version);
+    if (clash !== null) world.fail('jobs', clash);
   }
   if (
     effect.kind === 'publish' &&

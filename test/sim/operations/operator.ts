@@ -67,6 +67,8 @@ export class Operator {
       world.count('commands refused');
       return;
     }
+    if (name === 'restart all') supervisor.jobs.step({ kind: 'nodes-restart' });
+    if (!supervisor.process.isAlive) return;
     if (this.running.size > 0) world.count('commands that overlap');
     const accepted = this.#accept(command, effects, before);
     this.running.add(entry);

@@ -1,4 +1,5 @@
 import { checkSingleNode } from './checks.ts';
+import { findJobsUnrest } from './jobs.ts';
 import { isWhole, Operator } from './operator.ts';
 import { OperationsSupervisor } from './supervisor.ts';
 import { OperationsWorld } from './world.ts';
@@ -20,11 +21,12 @@ export async function playOperations(seed: number, ticks: number, keepsLog: bool
 
   function startSupervisor(): OperationsSupervisor {
     const next = new OperationsSupervisor(world);
-    next.process.whenDead(() =>
-      scheduler.at(rng.between(100, 4_000), null, () => {
+    const restart = (): void =>
+      void scheduler.at(rng.between(100, 4_000), null, () => {
         supervisor = startSupervisor();
-      }),
-    );
+      });
+    if (next.process.isAlive) next.process.whenDead(restart);
+    else restart();
     return next;
   }
 
@@ -33,16 +35,17 @@ export async function playOperations(seed: number, ticks: number, keepsLog: bool
       checkSingleNode(world);
       return world.failure !== null || isOver();
     });
-  const repeat = (meanMs: number, act: () => void): void =>
-    void scheduler.at(rng.between(0, 2 * meanMs), null, () => {
+  const repeat = (meanMs: number, act: () => void, dice = rng): void =>
+    void scheduler.at(dice.between(0, 2 * meanMs), null, () => {
       if (world.isHealed) return;
-      repeat(meanMs, act);
+      repeat(meanMs, act, dice);
       act();
     });
 
   await runUntil(restMs, () => isWhole(world, supervisor));
   repeat(settings.commandMs, () => supervisor.process.isAlive && operator.draw(supervisor));
   if (settings.faultMs !== null) repeat(settings.faultMs, () => injectFault(world, supervisor));
+  if (world.jobs.isUsed) repeat(2_000, () => supervisor.jobs.disturb(), world.jobs.rng);
   await runUntil(ticks * timeFactor, () => false);
 
   if (world.failure !== null) return world;
@@ -51,7 +54,11 @@ export async function playOperations(seed: number, ticks: number, keepsLog: bool
   supervisor.effectsLeft = Number.POSITIVE_INFINITY;
   world.log.line('faults', 'over');
   const isAtRest = (): boolean => operator.running.size === 0 && isWhole(world, supervisor);
-  if (await runUntil(restMs, isAtRest)) return world;
+  if (await runUntil(restMs, isAtRest)) {
+    const findUnrest = (): string | null => findJobsUnrest(world, supervisor);
+    if (!(await runUntil(restMs, () => findUnrest() === null))) world.fail('jobs', findUnrest() ?? '');
+    return world;
+  }
   for (const { line } of operator.running) world.fail('verdict', `"${line}" does not end`);
   checkNodesLeftDown(world, supervisor);
   if (world.failure !== null) return world;

@@ -13,6 +13,7 @@ import {
 import { Process } from '../machine/process.ts';
 import { type ScheduledEvent, Thread } from '../machine/scheduler.ts';
 import { checkEffect } from './checks.ts';
+import { ModelJobs } from './jobs.ts';
 import { ModelWorker, type WorkerReport } from './worker.ts';
 import type { OperationsWorld } from './world.ts';
 
@@ -23,6 +24,7 @@ export class OperationsSupervisor {
   readonly process: Process;
   readonly thread: Thread;
   readonly machine: OperationMachine;
+  readonly jobs: ModelJobs;
   /** It is killed when it has performed so many more effects, so also between those of one step. */
   effectsLeft = Number.POSITIVE_INFINITY;
   readonly #world: OperationsWorld;
@@ -41,6 +43,7 @@ export class OperationsSupervisor {
     // With a repository, a single node may have a canary.
     const stores = { hasSessionLog: true, hasRepository: true };
     this.machine = new OperationMachine({ ...settings, copies: 2, keyId: 1, ...stores }, disk.desired);
+    this.jobs = new ModelJobs(world, this);
     this.process.whenDead(() => {
       for (const worker of world.workers) worker.link = null;
     });
@@ -48,8 +51,12 @@ export class OperationsSupervisor {
     const inherited = disk.view;
     this.step({ kind: 'begin', term: disk.term, inherited });
     if (disk.term > 1) this.#takeOver();
+    this.jobs.open(disk.term > 1);
     this.step({ kind: 'start' });
-    world.scheduler.every(operationTickMs, this.thread, () => this.step({ kind: 'tick' }));
+    world.scheduler.every(operationTickMs, this.thread, () => {
+      this.step({ kind: 'tick' });
+      this.jobs.step({ kind: 'tick' });
+    });
   }
 
   /** As in cluster/takeover/takeover.ts. */
@@ -136,7 +143,7 @@ export class OperationsSupervisor {
         return settings.isBusy && nowMs - (state.readyAt ?? nowMs) < 2_200 ? 'unheard' : 'serving';
       },
       fileOf: ({ folder = 'app' }) => `${folder}/app.js`,
-      hasJobs: false,
+      hasJobs: this.jobs.machine.hasContinuous,
       hasSessions: () => world.hasSessions,
       requestsOf: (name) => ({ requests: serving(name).length, clientErrors: 0, errors: 0 }),
       judge: { verdictOf },
@@ -150,6 +157,7 @@ export class OperationsSupervisor {
     switch (effect.kind) {
       case 'store':
         disk.desired = effect.desired;
+        this.jobs.step({ kind: 'tick' });
         break;
       case 'publish': {
         const { view } = effect;

@@ -4,6 +4,7 @@ import type { Invariant } from '../checkers/invariants.ts';
 import { Rng } from '../machine/rng.ts';
 import { Scheduler } from '../machine/scheduler.ts';
 import { Trace } from '../machine/trace.ts';
+import { JobWorld } from './jobs.ts';
 import type { ModelWorker } from './worker.ts';
 
 /** What the code of a release does, by how often it is drawn. */
@@ -62,6 +63,7 @@ export class OperationsWorld {
   readonly settings: ReturnType<typeof drawSettings>;
   /** Limpet keeps sessions of the app, so that a deploy moves them in steps. */
   readonly hasSessions: boolean;
+  readonly jobs: JobWorld;
   readonly counts: Record<string, number> = {};
   failure: string | null = null;
 
@@ -87,6 +89,7 @@ export class OperationsWorld {
     this.rng = new Rng(seed, 1_000);
     this.settings = drawSettings(this.rng);
     this.hasSessions = new Rng(seed, 1_001).chance(0.7);
+    this.jobs = new JobWorld(seed);
     this.log = new Trace(() => this.nowMs, keepsLog);
     const initial = initialDesiredState(this.settings.nodes, null);
     const main = { ...initial.versions[0], ...(!this.settings.isInPlace && { folder: '0' }) };

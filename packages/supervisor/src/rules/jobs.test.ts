@@ -1,7 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { type DesiredState, initialDesiredState } from '../base/desired-state.ts';
 import type { JobRecord } from '../base/job-record.ts';
-import { applyLines, decideJob, findJobFailure, findJobVersion, type JobFacts, recordEnd } from './jobs.ts';
+import {
+  applyLines,
+  decideJob,
+  findEndsEveryMs,
+  findJobFailure,
+  findJobVersion,
+  type JobFacts,
+  recordEnd,
+} from './jobs.ts';
 
 const hour = 3_600_000;
 const nightly = '17 3 * * * report';
@@ -12,7 +20,16 @@ function jobOf(line: string, isRunning = false): JobRecord {
 }
 
 const decide = (job: JobRecord, some: Partial<JobFacts> = {}): string =>
-  decideJob(job, { nowMs: hour, code: 'old', mayStart: true, dueAtMs: hour, isPausing: false, ...some }).kind;
+  decideJob(job, {
+    nowMs: hour,
+    code: 'old',
+    mayStart: true,
+    isBusy: job.run !== null,
+    dueAtMs: hour,
+    isPausing: false,
+    isWanted: false,
+    ...some,
+  }).kind;
 
 describe('the version of the jobs', () => {
   const initial = initialDesiredState(2, null);
@@ -60,21 +77,60 @@ describe('a job that runs all the time', () => {
     expect(decide({ ...job, run: job.run && { ...job.run, isStopping: true } }, { code: 'new' })).toBe('wait');
   });
 
+  /** Lets the job run and end `count` times, and returns the pause after each end. */
+  function live(job: JobRecord, count: number, livedMs: number, how: string): readonly number[] {
+    return Array.from({ length: count }, () => {
+      const { atMs } = runAgain(job);
+      return recordEnd(job, { atMs: atMs + livedMs, how, hasFailed: how !== 'exit 0', wasAsked: false });
+    });
+  }
+
+  function runAgain(job: JobRecord): { atMs: number } {
+    const atMs = job.lastEnd?.atMs ?? 0;
+    job.run = { line: job.line, code: 'old', pid: 7, startTime: null, startedAt: atMs, isStopping: false };
+    return { atMs };
+  }
+
+  /** What the status says when its next run has lasted so long. */
+  function describeAfter(job: JobRecord, ms: number): readonly unknown[] {
+    const nowMs = runAgain(job).atMs + ms;
+    return [findJobFailure(job, nowMs) !== null, findEndsEveryMs(job, nowMs)];
+  }
+
   test('pauses longer after each early end, and counts as failing from the third until it has run for a minute', () => {
     const job = jobOf('work');
-    const { run } = jobOf('work', true);
-    const end = (atMs: number) => {
-      job.run = run;
-      return [recordEnd(job, { atMs, how: 'exit 0', hasFailed: false }), findJobFailure(job, atMs) !== null];
-    };
-    expect([end(1), end(1), end(1), end(1)]).toEqual([
-      [0, false],
-      [250, false],
-      [500, true],
-      [1_000, true],
+    expect([live(job, 2, 10, 'exit 0'), describeAfter(job, 0)]).toEqual([
+      [0, 250],
+      [false, null],
     ]);
-    expect([59_000, 60_000].map((nowMs) => findJobFailure({ ...job, run }, nowMs) !== null)).toEqual([true, false]);
-    expect(end(60_000)).toEqual([0, false]);
+    expect([live(job, 2, 10, 'exit 0'), describeAfter(job, 59_000)]).toEqual([
+      [500, 1_000],
+      [true, 10],
+    ]);
+    expect(describeAfter(job, 60_000)).toEqual([false, null]);
+  });
+
+  test('starts again at once if it exits with 0 after a second, which the status only mentions', () => {
+    const job = jobOf('work');
+    expect([live(job, 4, 1_000, 'exit 0'), describeAfter(job, 500)]).toEqual([
+      [0, 0, 0, 0],
+      [false, 1_000],
+    ]);
+    expect(job.lastEnd?.hasFailed).toBe(false);
+  });
+
+  test('is failing all the time if it crashes every 62 s, but not if it crashes every hour', () => {
+    const [often, rarely] = [jobOf('work'), jobOf('work')];
+    expect([live(often, 3, 62_000, 'exit 1'), live(rarely, 3, hour, 'exit 1')].flat()).toEqual([0, 0, 0, 0, 0, 0]);
+    expect([61_000, 124_000].map((ms) => describeAfter(often, ms))).toEqual([
+      [true, 62_000],
+      [false, null],
+    ]);
+    expect(describeAfter(rarely, 0)).toEqual([false, hour]);
+  });
+
+  test('is stopped for a drain, and stays so', () => {
+    expect([true, false].map((runs) => decide({ ...jobOf('work', runs), isDrained: true }))).toEqual(['stop', 'wait']);
   });
 });
 
@@ -94,6 +150,12 @@ describe('a scheduled job', () => {
     ]);
   });
 
+  test('follows a clock that is set back if its hour is a star', () => {
+    const back = { nowMs: -hour };
+    const lines = ['*/5 * * * * a', 'a: 7 */2 * * * a', '@hourly a', '* 3 * * * a'];
+    expect(lines.map((line) => decide(jobOf(line), back))).toEqual(['skip', 'skip', 'skip', 'wait']);
+  });
+
   test('finishes its run with the old code, also when its line is removed', () => {
     const job = jobOf(nightly, true);
     expect([decide(job, { code: null, nowMs: 0 }), decide({ ...job, isListed: false })]).toEqual(['wait', 'wait']);
@@ -101,9 +163,9 @@ describe('a scheduled job', () => {
 
   test('counts as failing until a run succeeds', () => {
     const job = jobOf(nightly, true);
-    recordEnd(job, { atMs: 1, how: 'exit 3', hasFailed: true });
+    recordEnd(job, { atMs: 1, how: 'exit 3', hasFailed: true, wasAsked: false });
     expect(findJobFailure(job, 99 * hour)).toBe('the last run of j1 has failed (exit 3): see limpet logs j1');
-    recordEnd(job, { atMs: 2, how: 'exit 0', hasFailed: false });
+    recordEnd(job, { atMs: 2, how: 'exit 0', hasFailed: false, wasAsked: false });
     expect(findJobFailure(job, 3)).toBeNull();
   });
 });
@@ -119,6 +181,29 @@ describe('a changed list', () => {
 
   test('puts an edited line in the place of the old one', () => {
     expect(change(['@daily a', '@daily b', 'w'], ['w -v', '@hourly b'])).toEqual(['j2 @hourly b', 'j3 w -v']);
+  });
+
+  test('knows a job by its name, whatever becomes of its line, and numbers only the others', () => {
+    expect(change(['a: x', 'b: y', 'z'], ['w', 'b: @daily x', 'z'])).toEqual(['b b: @daily x', 'j1 z', 'j2 w']);
+  });
+
+  test.each([
+    ['an edit without a name', ['@daily a', '@daily b'], ['@daily b -q'], ['j1']],
+    ['a new name', ['@daily a', '@daily b'], ['@daily a', 'b: @daily b'], ['b']],
+    ['no job that was there', ['a: @daily a', 'b: @daily b'], ['a: @daily a -q'], []],
+    ['no new job if it has kept its name', ['a: @daily a', 'b: @daily b'], ['b: @daily b -q', 'c'], undefined],
+  ])('has a run whose line has gone awaited by %s', (_, before, after, expected) => {
+    const jobs = applyLines([], before, 0);
+    const { run } = Object.assign(jobs[1] ?? {}, { run: jobOf(before[1] ?? '', true).run });
+    applyLines(jobs, after, hour);
+    expect(run?.awaitedBy).toEqual(expected);
+  });
+
+  test('leaves a drained job drained when it gets a name', () => {
+    expect(applyLines([{ ...jobOf('work'), isDrained: true }], ['a: work', 'b: other'], 0)).toMatchObject([
+      { name: 'a', isDrained: true },
+      { name: 'b', isDrained: false },
+    ]);
   });
 
   test('keeps a removed job while it runs', () => {

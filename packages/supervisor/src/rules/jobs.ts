@@ -1,24 +1,25 @@
 import { parseJobLine } from '@limpet/config';
-import type { JobEnd } from '../base/api-types.ts';
 import type { AppVersion, DesiredState } from '../base/desired-state.ts';
-import type { JobRecord } from '../base/job-record.ts';
+import type { JobRecord, JobRun } from '../base/job-record.ts';
 import { delayAfter } from './operations/back-off.ts';
 import { isWatching } from './operations/rollout.ts';
 
-/*
- * When the jobs of `--job` start and end. Does no I/O. Times are milliseconds since the epoch.
- *
- * Invariant: a job starts only while it has no `run`, and loses that only when all its processes have gone. Where the rules are in doubt,
- * a job pauses.
- */
+// The rules for one job of `--job`, and for their list. job-machine.ts applies them. Times are milliseconds since the epoch.
 
-/** A job that runs all the time is sound once it has run this long. */
-const stableMs = 60_000;
-const shortLivesToWarn = 3;
+/** A worker may exit with 0 after some tasks, to be started anew. supervisord's `startsecs` is the same. */
+const workedMs = 1_000;
+/** A job that runs all the time starts again without a pause if it has run this long. */
+const settledMs = 60_000;
+/** A crash after so long is not one of a series, as in Kubernetes. */
+const stableMs = 600_000;
+const endsToTell = 3;
+const recentEndsMax = 10;
 /** As in cron, a clock that jumps further ahead has been corrected, and its skipped runs are not made up for. */
 const lateMsMax = 3 * 3_600_000;
 /** A clock that goes back further was wrong, and must not hold a job up until it has caught up. */
 const earlyMsMax = 7 * 24 * 3_600_000;
+/** As in cron, a line with a star as its hour has no fixed time that a clock which is set back could repeat. */
+const anyHourPattern = /^(?:\S+ \*|@hourly)/;
 
 export const isScheduled = ({ line }: { readonly line: string }): boolean => parseJobLine(line).schedule !== null;
 
@@ -34,30 +35,58 @@ export function findJobVersion(desired: DesiredState, recalled: string | undefin
   return rollout.from === main.name && recalled === main.name ? null : main;
 }
 
-/**
- * The jobs for these lines, and the removed ones that still run. A job keeps its name. A changed line takes the place of a removed one with
- * its command, or else of its kind, so that it waits for that one's run.
- */
-export function applyLines(jobs: readonly JobRecord[], lines: readonly string[], nowMs: number): readonly JobRecord[] {
-  const all = [...jobs];
-  let fresh = lines.filter((line) => !jobs.some((job) => job.line === line));
-  const commandOf = (line: string): string => parseJobLine(line).command;
-  for (const keyOf of [commandOf, (line: string) => isScheduled({ line })]) {
-    fresh = fresh.filter((line) => {
-      const former = all.find((job) => !lines.includes(job.line) && keyOf(job.line) === keyOf(line));
-      if (former === undefined) return true;
-      Object.assign(former, { line, passedMs: Math.max(former.passedMs, nowMs), shortLives: 0, lastEnd: null });
-      return false;
+const isNamed = (line: string): boolean => parseJobLine(line).name !== null;
+const commandOf = (line: string): string => parseJobLine(line).command;
+const byName = new Intl.Collator('en', { numeric: true }).compare;
+
+/** The job that each line belongs to: that of its name, or else one without a name that has its line, its command, or its kind. */
+function matchLines(jobs: readonly JobRecord[], lines: readonly string[]): ReadonlyMap<JobRecord, string> {
+  const matches = new Map<JobRecord, string>();
+  let left = lines;
+  for (const keyOf of [String, commandOf, (line: string) => isScheduled({ line })])
+    left = left.filter((line) => {
+      const { name } = parseJobLine(line);
+      const isSame = (job: JobRecord): boolean =>
+        name === null ? !isNamed(job.line) && keyOf(job.line) === keyOf(line) : job.name === name;
+      const job = jobs.find((one) => !matches.has(one) && isSame(one));
+      if (job !== undefined) matches.set(job, line);
+      return job === undefined;
     });
+  return matches;
+}
+
+/** The jobs for these lines, and the removed ones that still run. A job keeps its name. */
+export function applyLines(jobs: readonly JobRecord[], lines: readonly string[], nowMs: number): readonly JobRecord[] {
+  const matches = matchLines(jobs, lines);
+  const kept = jobs.filter((job) => matches.has(job) || job.run !== null);
+  /** Those of which nothing proves what they were before. */
+  const fresh: string[] = [];
+  for (const job of kept) {
+    const line = matches.get(job);
+    job.isListed = line !== undefined;
+    if (line === undefined || line === job.line) continue;
+    if (!isNamed(line)) fresh.push(job.name);
+    Object.assign(job, { line, passedMs: Math.max(job.passedMs, nowMs), shortLives: 0, recentEnds: [], lastEnd: null });
   }
-  for (const job of all) job.isListed = lines.includes(job.line);
-  const kept = all.filter(({ isListed, run }) => isListed || run !== null);
-  for (const line of fresh) {
+  for (const line of lines.filter((one) => ![...matches.values()].includes(one))) {
     let number = 1;
     while (kept.some(({ name }) => name === `j${number}`)) number += 1;
-    kept.push({ name: `j${number}`, line, isListed: true, passedMs: nowMs, shortLives: 0, lastEnd: null, run: null });
+    const name = parseJobLine(line).name ?? `j${number}`;
+    // It may only have got another name.
+    const isDrained = jobs.some((job) => job.isDrained && !matches.has(job) && commandOf(job.line) === commandOf(line));
+    kept.push({ name, line, isListed: true, isDrained, passedMs: nowMs, shortLives: 0, lastEnd: null, run: null });
+    fresh.push(name);
   }
-  return kept.sort((a, b) => Number(a.name.slice(1)) - Number(b.name.slice(1)));
+  for (const { run, line, isListed } of kept)
+    if (run !== null && !(isListed && (run.line === line || isNamed(line))))
+      run.awaitedBy = [...new Set([...(run.awaitedBy ?? []), ...fresh])];
+  return kept.sort((a, b) => byName(a.name, b.name));
+}
+
+/** Gives the jobs without a name their numbers in the order of the lines. Call only while none runs. */
+export function renumber(jobs: readonly JobRecord[], lines: readonly string[]): void {
+  const unnamed = lines.filter((line) => !isNamed(line));
+  for (const job of jobs) if (!isNamed(job.line)) job.name = `j${unnamed.indexOf(job.line) + 1}`;
 }
 
 export interface JobFacts {
@@ -66,51 +95,75 @@ export interface JobFacts {
   readonly code: string | null;
   /** That code has been ready in a node, and is not on trial. */
   readonly mayStart: boolean;
+  /** A run goes on that is its own, or may have been before an edit. */
+  readonly isBusy: boolean;
   /** The job's next scheduled run. */
   readonly dueAtMs: number;
   /** Its pause after an end is not over. */
   readonly isPausing: boolean;
+  /** The owner has asked for a run now. */
+  readonly isWanted: boolean;
 }
 
 export type JobStep =
   | { readonly kind: 'wait' | 'start' | 'stop' }
   /** The schedule goes on from now, without a run. */
-  | { readonly kind: 'skip'; readonly why: string };
+  | { readonly kind: 'skip'; readonly warning: string };
 
-export function decideJob(job: JobRecord, { nowMs, code, mayStart, dueAtMs, isPausing }: JobFacts): JobStep {
-  const { run, isListed } = job;
-  // A scheduled run is never cut for new code.
-  if (run !== null && !run.isStopping && !isScheduled(run) && (run.code !== code || run.line !== job.line || !isListed))
+export function decideJob(job: JobRecord, facts: JobFacts): JobStep {
+  const { nowMs, code, mayStart, isBusy, dueAtMs, isPausing, isWanted } = facts;
+  const { name, run } = job;
+  const isOff = !job.isListed || job.isDrained === true;
+  // A scheduled run is never cut for new code, or for a drain.
+  if (run !== null && !run.isStopping && !isScheduled(run) && (run.code !== code || run.line !== job.line || isOff))
     return { kind: 'stop' };
-  if (!isListed) return { kind: 'wait' };
-  if (!isScheduled(job)) return { kind: run === null && mayStart && !isPausing ? 'start' : 'wait' };
-  if (job.passedMs - nowMs > earlyMsMax) return { kind: 'skip', why: 'the clock has gone back by more than a week' };
+  if (isOff) return { kind: 'wait' };
+  if (isWanted && mayStart && !isBusy) return { kind: 'start' };
+  const { schedule } = parseJobLine(job.line);
+  if (schedule === null) return { kind: mayStart && !isBusy && !isPausing ? 'start' : 'wait' };
+  if (job.passedMs - nowMs > (anyHourPattern.test(schedule) ? 60_000 : earlyMsMax))
+    return { kind: 'skip', warning: `the clock has gone back, and the schedule of ${name} follows it` };
   if (nowMs < dueAtMs) return { kind: 'wait' };
-  if (run !== null) return { kind: 'skip', why: 'the run before it has not ended' };
-  if (nowMs - dueAtMs > lateMsMax) return { kind: 'skip', why: 'its time has passed more than three hours ago' };
+  const skip = (why: string): JobStep => ({ kind: 'skip', warning: `a run of ${name} is skipped, because ${why}` });
+  if (isBusy) return skip('the run before it has not ended');
+  if (nowMs - dueAtMs > lateMsMax) return skip('its time has passed more than three hours ago');
   return { kind: mayStart ? 'start' : 'wait' };
 }
 
-/** Call when all processes of the job have gone, or none could be started. Returns the pause before its next start. */
-export function recordEnd(job: JobRecord, end: JobEnd): number {
+/** Call when the run is over, or could not be started. Returns the pause before the job's next start. */
+export function recordEnd(job: JobRecord, { wasAsked, ...end }: NonNullable<JobRun['exit']>): number {
   const { run } = job;
   job.run = null;
-  const wasAsked = run?.isStopping === true;
+  const livedMs = end.atMs - (run?.startedAt ?? end.atMs);
   const isContinuous = !isScheduled(run ?? job);
-  job.lastEnd = isContinuous ? { ...end, hasFailed: !wasAsked } : end;
-  const isShort = end.atMs - (run?.startedAt ?? end.atMs) < stableMs;
-  job.shortLives = isContinuous && !wasAsked && isShort ? job.shortLives + 1 : 0;
-  return delayAfter(job.shortLives);
+  const isUnasked = isContinuous && !wasAsked;
+  const hasCrashed = isUnasked && !(end.how === 'exit 0' && livedMs >= workedMs);
+  job.lastEnd = isContinuous ? { ...end, hasFailed: hasCrashed } : end;
+  job.shortLives = hasCrashed && livedMs < stableMs ? job.shortLives + 1 : 0;
+  job.recentEnds = isUnasked ? [...(job.recentEnds ?? []), end.atMs].slice(-recentEndsMax) : [];
+  return livedMs < settledMs ? delayAfter(job.shortLives) : 0;
 }
 
+/** The mean time between the job's last `count` ends. Null once the present run has clearly outlasted that. */
+function findRhythm({ recentEnds = [], run }: JobRecord, count: number, nowMs: number): number | null {
+  const ends = recentEnds.slice(-count);
+  const everyMs = Math.max(0, (ends.at(-1) ?? 0) - (ends[0] ?? 0)) / Math.max(1, ends.length - 1);
+  return run !== null && nowMs - run.startedAt >= Math.max(settledMs, 2 * everyMs) ? null : Math.round(everyMs);
+}
+
+/** How often a job that runs all the time ends by itself, or null. Its exit code may hide a crash, as that of `worker | tee log` does. */
+export const findEndsEveryMs = (job: JobRecord, nowMs: number): number | null =>
+  (job.recentEnds?.length ?? 0) < endsToTell || job.isDrained ? null : findRhythm(job, recentEndsMax, nowMs);
+
 /** Why the owner has to look at the job, or null. */
-export function findJobFailure(job: JobRecord, nowMs: number): string | null {
-  const { name, lastEnd, shortLives, run } = job;
-  if (lastEnd === null) return null;
+export function findJobFailure(job: JobRecord, nowMs: number, isOverdue = false): string | null {
+  const { name, lastEnd, shortLives } = job;
+  if (isOverdue)
+    return `a run of ${name} has outlasted the time of the next, and holds up all later ones: limpet kill ${name} ends it`;
+  if (lastEnd === null || job.isDrained) return null;
   const advice = `(${lastEnd.how}): see limpet logs ${name}`;
   if (isScheduled(job)) return lastEnd.hasFailed ? `the last run of ${name} has failed ${advice}` : null;
-  const isStable = run !== null && nowMs - run.startedAt >= stableMs;
-  return shortLives < shortLivesToWarn || isStable
+  return shortLives < endsToTell || findRhythm(job, shortLives, nowMs) === null
     ? null
     : `${name} keeps failing, ${shortLives} times in a row ${advice}`;
 }

@@ -13,7 +13,7 @@ const lineEnd = 0x0a;
 export function listLogs(runDir: string): readonly string[] {
   const { logs } = findRunDirectory(runDir);
   try {
-    const names = readdirSync(logs).flatMap((name) => /^(\w+)\.log$/.exec(name)?.[1] ?? []);
+    const names = readdirSync(logs).flatMap((name) => /^([\w-]+)\.log$/.exec(name)?.[1] ?? []);
     return names.sort(new Intl.Collator('en', { numeric: true }).compare);
   } catch {
     return [];

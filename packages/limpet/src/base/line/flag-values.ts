@@ -65,7 +65,7 @@ export const sessionIdAdvice =
 export const versionFlags: readonly CommandFlag[] = [
   flag(
     '--cwd <folder>',
-    'Working directory of the version. Default: that of limpet start. If that is inside a link such as current, each version works in its own release.',
+    'Working directory of the version and its jobs. Default: that of limpet start. If that is inside a link such as current, each version works in its own release.',
   ),
   flag(
     '--env-file <file>',
@@ -117,7 +117,8 @@ const runsAsIs = (call: Invocation): Promise<boolean> =>
 export async function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
   const program = written === undefined ? readSurroundings(call) : readProgram(call, written, await runsAsIs(call));
   const version = call.flags.get('--name')?.[0] ?? null;
-  return { version, program, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
+  const isCwdImplied = 'command' in program && !call.flags.has('--cwd');
+  return { version, program, isCwdImplied, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
 }
 
 export const readPercent = (call: Invocation, name: string, byDefault: number): number =>

@@ -1,3 +1,4 @@
+import { isOwnLog } from '@limpet/config';
 import { type LogLevel, printable } from '@limpet/core';
 import type { Screen } from './screen.ts';
 import { count } from './units.ts';
@@ -9,13 +10,13 @@ export interface BalancerLogLine {
 }
 
 /** Whether the process with this name is a node or a job, whose lines are the app's. */
-export const runsApp = (name: string): boolean => /^[nj]/.test(name);
+export const runsApp = (name: string): boolean => !isOwnLog(name);
 
 const levels: ReadonlySet<unknown> = new Set<LogLevel>(['debug', 'info', 'warn', 'error']);
 
 /** Returns null for other output, such as a crash message from Node or a line of the app. */
 export function parseBalancerLogLine(node: string, line: string): BalancerLogLine | null {
-  const { level, time: _, msg, ...fields } = (node.startsWith('b') && parseJsonLine(line)) || {};
+  const { level, time: _, msg, ...fields } = (/^b\d+$/.test(node) && parseJsonLine(line)) || {};
   return levels.has(level) && typeof msg === 'string' ? { level: level as LogLevel, text: msg, fields } : null;
 }
 

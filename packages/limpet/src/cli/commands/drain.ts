@@ -4,17 +4,18 @@ import { clientCommand, flag, jsonFlag } from '../../base/line/command.ts';
 import { findUpstream, readFlag, readTarget } from '../../base/line/flag-values.ts';
 import { describeLeaving, describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
 import { describeDrain } from '../output/format-pools.ts';
+import { drainJob, findJob, undrainJob } from './jobs.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
 
 export const drain = clientCommand({
   name: 'drain',
-  usage: 'drain <node> [--within <time>] [--json]',
+  usage: 'drain <node>|<job> [--within <time>] [--json]',
   summary: 'takes a node out of service without failing a request',
   about:
-    'A node hands its sessions to the others, and exits. Until then it has --drain-time to finish its requests and to close its WebSockets. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`, but a node also returns when you stop and start the cluster. The last one that serves cannot be drained.',
+    'A node hands its sessions to the others, and exits. Until then it has --drain-time to finish its requests and to close its WebSockets. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`, but a node also returns when you stop and start the cluster. The last one that serves cannot be drained. A job stays stopped also through deploys and reboots, and its scheduled run finishes first.',
   words: [1, 1],
-  wordName: 'a node',
+  wordName: 'a node or a job',
   flags: [
     flag('--within <time>', 'How long users may stay on a draining upstream. Default: 30m, the usual session timeout.'),
     jsonFlag,
@@ -23,8 +24,11 @@ export const drain = clientCommand({
     ['limpet drain n2', 'with progress and the time left'],
     ['limpet drain shop/n2 --within 2h', 'drains an upstream of the pool shop; remaining users move after two hours'],
     ['limpet drain n2 --json', 'one JSON object when it is done'],
+    ['limpet drain worker', 'stops the job of that name'],
   ],
   async run(call) {
+    const job = await findJob(call);
+    if (job !== null) return drainJob(call, job);
     const node = await readTarget(call);
     return runToCompletion(call, {
       question: 'drain',
@@ -50,14 +54,16 @@ export const drain = clientCommand({
 
 export const undrain = clientCommand({
   name: 'undrain',
-  usage: 'undrain <node> [--json]',
+  usage: 'undrain <node>|<job> [--json]',
   summary: 'returns a drained node to service, or cancels its drain',
   about:
-    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in service and has its share of the sessions. A drained upstream gets new users again.',
+    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in service and has its share of the sessions. A drained upstream gets new users again, and a drained job runs again.',
   words: [1, 1],
-  wordName: 'a node',
+  wordName: 'a node or a job',
   examples: [['limpet undrain n2', 'after limpet drain n2']],
   async run(call) {
+    const job = await findJob(call);
+    if (job !== null) return undrainJob(call, job);
     const node = await readTarget(call);
     return runToCompletion(call, {
       question: 'undrain',

@@ -7,17 +7,23 @@ const head = ['job', 'pid', 'status', 'uptime', 'restarts', 'memory', 'last end'
 /** The table of jobs in `limpet status`, and their failures. */
 export function formatJobs(jobs: readonly JobStatus[]): readonly string[] {
   if (jobs.length === 0) return [];
-  return [
-    '',
-    ...formatTable(head, jobs.map(cellsOf)),
-    ...jobs.flatMap(({ failure }) => (failure ? `warning: ${failure}` : [])),
-  ];
+  return ['', ...formatTable(head, jobs.map(cellsOf)), ...jobs.flatMap(noteOf)];
+}
+
+function noteOf({ id, failure, endsEveryMs }: JobStatus): readonly string[] {
+  if (failure !== undefined) return [`warning: ${failure}`];
+  return endsEveryMs === undefined ? [] : [`${id} ends about every ${formatAge(endsEveryMs)}, and is started again`];
+}
+
+function stateOf({ state, schedule, failure, isOverdue, isDrained }: JobStatus): string {
+  if (state === 'running') return isOverdue ? 'overdue' : isDrained ? 'draining' : state;
+  return state === 'waiting' && schedule === null && failure !== undefined ? 'failing' : state;
 }
 
 const cellsOf = (job: JobStatus): readonly string[] => [
   job.id,
   String(job.pid ?? '-'),
-  job.state,
+  stateOf(job),
   job.uptimeMs === null ? '-' : formatAge(job.uptimeMs),
   job.schedule === null ? String(job.restarts) : '-',
   job.memoryBytes === 0 ? '-' : `${Math.round(job.memoryBytes / 1024 ** 2)} MiB`,

@@ -49,7 +49,7 @@ const targetOf = (cluster: ClusterContext): MemoryTarget => ({
   restart(id, isJob, message) {
     if (cluster.phase !== 'ready' || cluster.stop.hasBegun) return;
     reportOperation(cluster, null, 'memory', message);
-    if (isJob) cluster.jobs.restart(id);
+    if (isJob) cluster.jobs.command({ kind: 'restart', name: id });
     else renewNode(cluster, id);
   },
   warn: cluster.warn,

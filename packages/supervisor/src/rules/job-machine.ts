@@ -1,0 +1,365 @@
+import { findNextRun, parseJobLine } from '@limpet/config';
+import { unreachable } from '@limpet/core';
+import type { JobStatus } from '../base/api-types.ts';
+import type { AppVersion } from '../base/desired-state.ts';
+import { badCommand } from '../base/events.ts';
+import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
+import {
+  applyLines,
+  decideJob,
+  findEndsEveryMs,
+  findJobFailure,
+  findJobVersion,
+  isScheduled,
+  recordEnd,
+  renumber,
+} from './jobs.ts';
+import type { OperationState } from './operations/state.ts';
+
+/** What the owner can ask of a job. */
+export type JobCommand =
+  | { readonly kind: 'restart' | 'drain' | 'undrain'; readonly name: string }
+  | { readonly kind: 'kill'; readonly name: string; readonly signal: NodeJS.Signals };
+
+export type JobEvent =
+  | JobCommand
+  /** The first event. Each run that has processes must then get its `exited` and its `gone`. */
+  | { readonly kind: 'open'; readonly isTakeover: boolean; hasProcesses(run: JobRun): boolean }
+  | { readonly kind: 'tick' }
+  /** A restart of all nodes has begun. Jobs get the new code when it has succeeded. */
+  | { readonly kind: 'nodes-restart' }
+  /** The shell of the run has ended. `how` is as in `JobEnd`. `hasRest`: other processes of the run live. */
+  | { readonly kind: 'exited'; readonly job: JobRecord; readonly how: string; readonly hasRest: boolean }
+  /** Follows `exited` when the processes that were told to end have gone, and follows a start that has failed. */
+  | { readonly kind: 'gone'; readonly job: JobRecord }
+  /** From now on no job starts. `stop` also ends all runs. */
+  | { readonly kind: 'close' | 'stop' };
+
+export type JobEffect =
+  /** To be answered with `recordStart` at once, or with `gone`. */
+  | { readonly kind: 'start'; readonly job: JobRecord; readonly version: AppVersion }
+  /** Null stands for `--kill-signal`. `wasAsked`: an earlier supervisor has sent that. */
+  | {
+      readonly kind: 'end';
+      readonly job: JobRecord;
+      readonly signal: NodeJS.Signals | null;
+      readonly wasAsked: boolean;
+    }
+  | { readonly kind: 'forget'; readonly job: JobRecord }
+  | { readonly kind: 'warn' | 'report'; readonly text: string }
+  | { readonly kind: 'store'; readonly isDurable: boolean };
+
+interface JobSurroundings {
+  /** The values of `--job`. A reload brings another array. */
+  readonly lines: readonly string[];
+  /** Since the epoch. */
+  readonly nowMs: number;
+  readonly monotonicMs: number;
+}
+
+/** A takeover is no stop, so a run that is due in the present minute still takes place. */
+const takeoverMs = 60_000;
+const knownRunsMax = 1_000;
+
+/**
+ * When the jobs of `--job` start and end. Does no I/O.
+ *
+ * Invariant: a job starts only while it has no `run`, and loses that only when its processes have gone, but for those that a scheduled run
+ * leaves in the background. Where the rules are in doubt, a job pauses.
+ */
+export class JobMachine {
+  readonly stored: StoredJobs;
+  readonly #state: OperationState;
+  #now: JobSurroundings = { lines: [], nowMs: 0, monotonicMs: 0 };
+  #effects: JobEffect[] = [];
+  #isOpen = false;
+  #lines: readonly string[] | null = null;
+  #code: string | null = null;
+  /** The code that a node has been ready with. */
+  #servedCode: string | null = null;
+  /** The version in which jobs may start now, or null. */
+  #version: AppVersion | null = null;
+  /** When the pause after a job's last end is over, on the monotonic clock. Never, from its start until its next end. */
+  readonly #pauses = new WeakMap<JobRecord, number>();
+  readonly #wanted = new WeakSet<JobRecord>();
+  /** The results of `findNextRun`, which is too slow for each tick. */
+  readonly #knownRuns = new Map<string, number>();
+
+  constructor(stored: StoredJobs, state: OperationState) {
+    this.stored = stored;
+    this.#state = state;
+  }
+
+  get mayStart(): boolean {
+    return this.#version !== null;
+  }
+
+  /** Whether a job that runs all the time has processes. */
+  get hasContinuous(): boolean {
+    return this.stored.jobs.some(({ run }) => run !== null && !isScheduled(run));
+  }
+
+  /** The time from the last step until a tick is due; infinity if none is. */
+  get waitMs(): number {
+    const { nowMs, monotonicMs } = this.#now;
+    const waitsMs = (this.#isOpen ? this.stored.jobs : []).flatMap((job) => [
+      this.#dueAtOf(job) - nowMs,
+      (this.#pauses.get(job) ?? 0) - monotonicMs,
+    ]);
+    return Math.min(...waitsMs.filter((ms) => ms > 0));
+  }
+
+  /** Throws LIMPET_BAD_COMMAND for a command that it refuses, and has then changed nothing. */
+  step(event: JobEvent, now: JobSurroundings): readonly JobEffect[] {
+    this.#now = now;
+    this.#effects = [];
+    this.#apply(event);
+    if (this.#isOpen) this.#advance();
+    return this.#effects;
+  }
+
+  /** Call in the turn of the effect `start`, and store the result before the command may begin. */
+  recordStart(job: JobRecord, shell: Pick<JobRun, 'pid' | 'startTime' | 'mark'>): JobRun {
+    job.run = { ...shell, line: job.line, code: this.#code ?? '', startedAt: this.#now.nowMs, isStopping: false };
+    return job.run;
+  }
+
+  #apply(event: JobEvent): void {
+    const { stored } = this;
+    switch (event.kind) {
+      case 'open':
+        this.#open(event);
+        break;
+      case 'nodes-restart':
+        if (stored.jobs.length === 0) break;
+        stored.isRestarting = true;
+        this.#store();
+        break;
+      case 'exited':
+        this.#onExit(event);
+        break;
+      case 'gone':
+        this.#onGone(event.job);
+        break;
+      case 'restart':
+        this.#restart(this.#find(event.name));
+        break;
+      case 'kill': {
+        const job = this.#find(event.name);
+        if (job.run === null) throw badCommand(`${job.name} is not running`);
+        this.#end(job, event.signal);
+        break;
+      }
+      case 'drain':
+      case 'undrain': {
+        const job = this.#find(event.name);
+        // The runs that a drain has left out are not made up for.
+        if (job.isDrained) job.passedMs = Math.max(job.passedMs, this.#now.nowMs);
+        job.isDrained = event.kind === 'drain';
+        this.#wanted.delete(job);
+        this.#store(true);
+        break;
+      }
+      case 'close':
+      case 'stop':
+        if (event.kind === 'stop') for (const job of stored.jobs) this.#end(job);
+        this.#isOpen = false;
+        this.#version = null;
+        break;
+      case 'tick':
+        break;
+      default:
+        unreachable(event);
+    }
+  }
+
+  #open({ isTakeover, hasProcesses }: JobEvent & { readonly kind: 'open' }): void {
+    const { stored } = this;
+    const { lines, nowMs } = this.#now;
+    if (!isTakeover) {
+      // A job may have outlived all nodes. The new ones run the code that is on disk now.
+      stored.restarts += 1;
+      stored.isRestarting = false;
+    }
+    for (const job of stored.jobs) {
+      job.passedMs = Math.max(job.passedMs, isTakeover ? nowMs - takeoverMs : nowMs);
+      if (!isTakeover) Object.assign(job, { shortLives: 0, recentEnds: [] });
+      if (job.run !== null && !hasProcesses(job.run)) recordEnd(job, job.run.exit ?? this.#exitOf(job, 'unknown'));
+      else if (job.run?.isStopping) this.#effects.push({ kind: 'end', job, signal: null, wasAsked: true });
+    }
+    if (!isTakeover && stored.jobs.every(({ run }) => run === null)) {
+      stored.jobs = applyLines(stored.jobs, lines, nowMs);
+      renumber(stored.jobs, lines);
+    }
+    this.#isOpen = true;
+  }
+
+  #exitOf({ run }: JobRecord, how: string): NonNullable<JobRun['exit']> {
+    const hasFailed = how !== 'exit 0' && how !== 'unknown';
+    return { atMs: this.#now.nowMs, how, hasFailed, wasAsked: run?.isStopping === true };
+  }
+
+  #onExit({ job, how, hasRest }: JobEvent & { readonly kind: 'exited' }): void {
+    const { run } = job;
+    if (run === null) return;
+    run.exit ??= this.#exitOf(job, how);
+    // As under cron, what a scheduled run has left goes on. But a shell that was killed may have left the run itself.
+    if (hasRest && (!isScheduled(run) || /^sig/i.test(how))) this.#end(job);
+  }
+
+  #onGone(job: JobRecord): void {
+    const exit = job.run?.exit ?? this.#exitOf(job, 'not started');
+    this.#pauses.set(job, this.#now.monotonicMs + recordEnd(job, exit));
+    this.#effects.push({
+      kind: job.lastEnd?.hasFailed ? 'warn' : 'report',
+      text: `${job.name} has ended (${exit.how})`,
+    });
+    this.#store();
+  }
+
+  #find(name: string): JobRecord {
+    const job = this.stored.jobs.find((one) => one.name === name);
+    if (job !== undefined) return job;
+    const names = this.stored.jobs.map((one) => one.name).join(', ');
+    throw badCommand(`there is no job ${name}; the jobs are ${names || 'given with --job'}`);
+  }
+
+  /** Restarts a job that runs all the time, or runs a scheduled one now. */
+  #restart(job: JobRecord): void {
+    const { name, run } = job;
+    const other = this.#findAwaited(job);
+    if (!job.isListed) throw badCommand(`${name} was removed, and ends with its run: limpet kill ${name} ends that`);
+    if (job.isDrained) throw badCommand(`${name} is drained: run limpet undrain ${name}`);
+    if (run !== null && isScheduled(run) && !this.#isOverdue(job))
+      throw badCommand(`${name} is still running: wait until that run has ended, or end it with limpet kill ${name}`);
+    if (other !== undefined)
+      throw badCommand(
+        `${name} may be an edit of ${other.name}, and waits for its run: limpet kill ${other.name} ends that`,
+      );
+    if (!this.mayStart)
+      throw badCommand(`${name} has to wait until a version serves, and its deploy or restart has ended`);
+    this.#wanted.add(job);
+    this.#end(job);
+  }
+
+  /** Only SIGKILL follows another signal. */
+  #end(job: JobRecord, signal: NodeJS.Signals | null = null): void {
+    if (job.run === null || (job.run.isStopping && signal !== 'SIGKILL')) return;
+    job.run.isStopping = true;
+    this.#effects.push({ kind: 'end', job, signal, wasAsked: false });
+    this.#store();
+  }
+
+  #store(isDurable = false): void {
+    this.#effects.push({ kind: 'store', isDurable });
+  }
+
+  #advance(): void {
+    this.#followLines();
+    this.#followCode();
+    const { nowMs, monotonicMs } = this.#now;
+    const version = this.#version;
+    for (const job of this.stored.jobs) {
+      const pauseEndsAtMs = this.#pauses.get(job) ?? 0;
+      const step = decideJob(job, {
+        nowMs,
+        code: this.#code,
+        mayStart: version !== null,
+        isBusy: job.run !== null || pauseEndsAtMs === Number.POSITIVE_INFINITY || this.#findAwaited(job) !== undefined,
+        dueAtMs: this.#dueAtOf(job),
+        isPausing: monotonicMs < pauseEndsAtMs,
+        isWanted: this.#wanted.has(job),
+      });
+      if (step.kind === 'stop') this.#end(job);
+      else if (step.kind === 'skip') {
+        job.passedMs = nowMs;
+        this.#effects.push({ kind: 'warn', text: step.warning });
+        this.#store();
+      } else if (step.kind === 'start' && version !== null) {
+        job.passedMs = Math.max(job.passedMs, nowMs);
+        this.#wanted.delete(job);
+        this.#pauses.set(job, Number.POSITIVE_INFINITY);
+        this.#effects.push({ kind: 'start', job, version });
+      }
+    }
+  }
+
+  #followLines(): void {
+    const { stored } = this;
+    const { lines, nowMs } = this.#now;
+    const before = stored.jobs;
+    if (this.#lines === lines && before.every(({ isListed, run }) => isListed || run !== null)) return;
+    this.#lines = lines;
+    stored.jobs = applyLines(before, lines, nowMs);
+    for (const job of before) if (!stored.jobs.includes(job)) this.#effects.push({ kind: 'forget', job });
+    if (before.length + stored.jobs.length > 0) this.#store();
+  }
+
+  #followCode(): void {
+    const { desired, workers, lastRecall, abandonedRestart } = this.#state;
+    const { restarts, rollout } = desired.now;
+    const { stored } = this;
+    if (stored.isRestarting && desired.dueRestarts.length === 0) {
+      stored.isRestarting = false;
+      if (abandonedRestart === null) stored.restarts += 1;
+      this.#store();
+    }
+    const version = findJobVersion(desired.now, lastRecall?.version);
+    // Until a restart has succeeded, the main version has a folder that it may lose again.
+    const formerFolder = restarts.find(({ folder }) => folder !== undefined)?.folder;
+    const folder = version === desired.main ? (formerFolder ?? version.folder) : version?.folder;
+    this.#code = version && JSON.stringify([version.name, version.versionSlot, folder, stored.restarts]);
+    if (version === null) this.#servedCode = null;
+    else if (workers.some(({ slot, readyAt }) => readyAt !== null && version.nodes.includes(slot.id)))
+      this.#servedCode = this.#code;
+    // The files on disk may be those that are being tried.
+    const isOnTrial = stored.isRestarting || formerFolder !== undefined || rollout?.kind === 'stop-first';
+    this.#version = this.#servedCode === this.#code && !isOnTrial ? version : null;
+  }
+
+  /** Another job, whose run may be this one's from before an edit. */
+  #findAwaited(job: JobRecord): JobRecord | undefined {
+    return this.stored.jobs.find((other) => other !== job && other.run?.awaitedBy?.includes(job.name));
+  }
+
+  #nextRun(schedule: string | null, afterMs: number): number {
+    if (schedule === null) return Number.POSITIVE_INFINITY;
+    const key = `${schedule} ${afterMs}`;
+    const atMs = this.#knownRuns.get(key) ?? findNextRun(schedule, afterMs);
+    if (this.#knownRuns.size >= knownRunsMax) this.#knownRuns.clear();
+    this.#knownRuns.set(key, atMs);
+    return atMs;
+  }
+
+  #dueAtOf({ line, isListed, isDrained, passedMs }: JobRecord): number {
+    return this.#nextRun(isListed && !isDrained ? parseJobLine(line).schedule : null, passedMs);
+  }
+
+  /** Whether its scheduled run has outlasted the time of the next. */
+  #isOverdue({ line, run }: JobRecord, nowMs = this.#now.nowMs): boolean {
+    if (run === null || !isScheduled(run)) return false;
+    return this.#nextRun(parseJobLine(line).schedule ?? parseJobLine(run.line).schedule, run.startedAt) <= nowMs;
+  }
+
+  describe(job: JobRecord, nowMs: number): Omit<JobStatus, 'command' | 'restarts' | 'memoryBytes'> {
+    const { run, isDrained } = job;
+    const isOverdue = this.#isOverdue(job, nowMs);
+    const failure = findJobFailure(job, nowMs, isOverdue);
+    const endsEveryMs = findEndsEveryMs(job, nowMs);
+    const dueAtMs = this.#dueAtOf(job);
+    const idle = isDrained ? 'drained' : this.mayStart && this.#findAwaited(job) === undefined ? 'waiting' : 'paused';
+    return {
+      id: job.name,
+      schedule: parseJobLine(job.line).schedule,
+      state: run === null ? idle : run.isStopping ? 'stopping' : 'running',
+      pid: run?.pid ?? null,
+      uptimeMs: run && Math.max(0, nowMs - run.startedAt),
+      lastEnd: job.lastEnd,
+      nextRunAtMs: Number.isFinite(dueAtMs) ? dueAtMs : null,
+      ...(isDrained && { isDrained }),
+      ...(isOverdue && { isOverdue }),
+      ...(endsEveryMs !== null && { endsEveryMs }),
+      ...(failure !== null && { failure }),
+    };
+  }
+}
