@@ -70,7 +70,7 @@ const shownAt = (ms: number): number => ms - new Date(ms).getTimezoneOffset() * 
 function findNameProblem(name: string): string | null {
   if (name === 'web') return "is a Procfile's site, and no job: give its command to limpet start";
   if (name === 'release')
-    return "is a Procfile's step before a release, and would run again and again: give its command to limpet service install --migrate, or to limpet run";
+    return "is a Procfile's step before a release, and would run again and again: give its command to limpet run, or to the --migrate of a service";
   if (isOwnLog(name) || /^[nj]\d+$/.test(name)) return `has the name ${name}, which Limpet uses itself: choose another`;
   return name.length > nameLengthMax ? `has a name of more than ${nameLengthMax} characters: shorten it` : null;
 }

@@ -1,7 +1,7 @@
 /** The part of the shell's grammar that start scripts use: words, quotes, variables, `&&` and `;`. */
 import { shellWord } from '@limpet/core';
 
-export interface ShellCommand {
+export interface SimpleCommand {
   readonly words: readonly string[];
   /** The text from the first thing that needs a real shell, such as a pipe, a glob or `$(…)`. Empty if there is none. */
   readonly rest: string;
@@ -26,7 +26,7 @@ export const splitCommands = (line: string): readonly string[] =>
     .filter((text) => text !== '');
 
 /** Splits one command into words, removes their quotes and replaces their variables. */
-export function parseCommand(text: string, variables: Variables): ShellCommand {
+export function parseCommand(text: string, variables: Variables): SimpleCommand {
   const words: string[] = [];
   let end = 0;
   for (;;) {
