@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { attempt } from '@limpet/core';
+import { readTcpSockets, type TcpSocket } from '@limpet/transport';
 
 /** A TCP socket of this machine that listens. */
 export interface Listener {
@@ -13,34 +14,26 @@ export interface Listener {
   readonly name: string;
 }
 
-/** `table`: /proc/net/tcp or tcp6, in which state 0A is LISTEN (proc_net(5)). */
-export function parseListeners(table: string): readonly Listener[] {
-  const rows = table.matchAll(/ (\w+):(\w{4}) \w+:0000 0A(?: +\S+){5} +(\d+)/g);
-  return [...rows].map(([, written = '', port = '', inode]) => {
-    const bytes = Buffer.from(written, 'hex');
-    // The kernel prints each word in the machine's byte order. Java opens IPv4 addresses as IPv6 ones that map to them.
-    const hex = (endianness() === 'LE' ? bytes.swap32() : bytes).toString('hex').replace(/^0{20}ffff/, '');
-    const isAll = /^0+$/.test(hex);
-    const isIpv6Loopback = /^0{31}1$/.test(hex);
-    const isLoopback = isIpv6Loopback || (hex.length === 8 && hex.startsWith('7f'));
-    return {
-      port: Number.parseInt(port, 16),
-      reach: isAll ? 'all' : isLoopback ? 'loopback' : 'other',
-      host: isIpv6Loopback || (isAll && hex.length > 8) ? '::1' : isAll || hex === '7f000001' ? '127.0.0.1' : null,
-      name: `socket:[${inode}]`,
-    };
-  });
+export function toListener({ address, port, inode }: Pick<TcpSocket, 'address' | 'port' | 'inode'>): Listener {
+  const bytes = Buffer.from(address, 'hex');
+  // The kernel prints each word in the machine's byte order. Java opens IPv4 addresses as IPv6 ones that map to them.
+  const hex = (endianness() === 'LE' ? bytes.swap32() : bytes).toString('hex').replace(/^0{20}ffff/, '');
+  const isAll = /^0+$/.test(hex);
+  const isIpv6Loopback = /^0{31}1$/.test(hex);
+  const isLoopback = isIpv6Loopback || (hex.length === 8 && hex.startsWith('7f'));
+  return {
+    port,
+    reach: isAll ? 'all' : isLoopback ? 'loopback' : 'other',
+    host: isIpv6Loopback || (isAll && hex.length > 8) ? '::1' : isAll || hex === '7f000001' ? '127.0.0.1' : null,
+    name: `socket:[${inode}]`,
+  };
 }
 
-export const readListeners = (): readonly Listener[] =>
-  ['tcp', 'tcp6'].flatMap((name) => parseListeners(attempt(() => readFileSync(`/proc/net/${name}`, 'latin1'), '')));
+export const readListeners = (): readonly Listener[] => readTcpSockets('listening').map(toListener);
 
 /** Whether the server on `port` has accepted the connection from `clientPort`: only then does its end have an inode. */
-export function isAccepted(port: number, clientPort: number): boolean {
-  const [own, client] = [port, clientPort].map((one) => one.toString(16).toUpperCase().padStart(4, '0'));
-  const row = new RegExp(`:${own} \\w+:${client}(?: +\\S+){6} +[1-9]`);
-  return ['tcp', 'tcp6'].some((name) => row.test(attempt(() => readFileSync(`/proc/net/${name}`, 'latin1'), '')));
-}
+export const isAccepted = (port: number, clientPort: number): boolean =>
+  readTcpSockets().some((one) => one.port === port && one.peerPort === clientPort && one.inode !== '0');
 
 /** The names of all that these processes have open. Null if one of them hides that, as a program with capabilities of its own does. */
 export function readOpenFiles(pids: readonly number[]): ReadonlySet<string> | null {

@@ -4,12 +4,11 @@ import { lstatSync, readlinkSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import { attempt } from '@limpet/core';
+import { parseTcpTable } from '@limpet/transport';
 import { namesIn } from '../base/files.ts';
 
 export type Activity = 'snapshot' | 'debugger open' | 'debugger attached';
 
-/** Socket states in /proc/net/tcp. */
-const [established, listening] = ['01', '0A'];
 /** A link in /proc/<pid>/fd has this permission if the file is open for writing. */
 const writable = 0o200;
 /** A worker may have many thousands of sockets, and the supervisor has other work. */
@@ -25,18 +24,8 @@ export async function findActivity(pid: number, debuggerPort: number): Promise<A
     if (targets.add(target).size % linksPerTurn === 0) await setImmediate();
   }
   const tables = ['tcp', 'tcp6'].map((name) => readFile(`/proc/${pid}/net/${name}`, 'latin1').catch(() => ''));
-  const table = (await Promise.all(tables)).join('\n');
-  const has = (state: string): boolean =>
-    inodesOf(table, debuggerPort, state).some((inode) => targets.has(`socket:[${inode}]`));
-  if (!has(listening)) return null;
-  return has(established) ? 'debugger attached' : 'debugger open';
-}
-
-/** The sockets of any process with this local port: fields 2 (address:port in hex), 4 (state) and 10 (inode). */
-export function inodesOf(table: string, port: number, state = listening): readonly string[] {
-  const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  return table.split('\n').flatMap((line) => {
-    const fields = line.trim().split(/\s+/);
-    return fields[3] === state && fields[1]?.endsWith(suffix) === true && fields[9] !== undefined ? [fields[9]] : [];
-  });
+  const sockets = parseTcpTable((await Promise.all(tables)).join('\n'));
+  const own = sockets.filter(({ port, inode }) => port === debuggerPort && targets.has(`socket:[${inode}]`));
+  if (!own.some(({ state }) => state === 'listening')) return null;
+  return own.some(({ state }) => state === 'established') ? 'debugger attached' : 'debugger open';
 }

@@ -4,20 +4,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { findActivity, inodesOf } from './blocked-worker.ts';
-
-const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
-   0: 0100007F:240D 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 57341 1 0000000000000000 100
-   1: 0100007F:240D 0100007F:A3F0 01 00000000:00000000 00:00000000 00000000     0        0 57342 1 0000000000000000 20
-   2: 00000000:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 57343 1 0000000000000000 100
-`;
-
-test('finds only the sockets that listen on the port', () => {
-  expect(inodesOf(table, 9_229)).toEqual(['57341']);
-  expect(inodesOf(table, 8_080)).toEqual(['57343']);
-  expect(inodesOf(table, 80)).toEqual([]);
-  expect(inodesOf('', 9_229)).toEqual([]);
-});
+import { findActivity } from './blocked-worker.ts';
 
 test('sees a port of this process only while it listens', async ({ skip }) => {
   skip(process.platform !== 'linux', 'only Linux has /proc');
