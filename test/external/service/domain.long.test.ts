@@ -311,7 +311,7 @@ describe("a service with a certificate of the owner's", () => {
   test("gets advice that keeps renewals working if it names certbot's files", async () => {
     await own.create('/srv/0.9.0.tgz');
     const said = await host.attempt(
-      `mkdir /srv/closed\ncd /srv/closed\n/srv/site/node_modules/.bin/limpet service install --upstream a=http://127.0.0.1:8080 --port 8443 --admin-port 9193 --tls-cert ${live}/fullchain.pem --tls-key ${live}/privkey.pem`,
+      `mkdir /srv/closed\ncd /srv/closed\ncp -a /srv/site/node_modules .\nnpx limpet service install --upstream a=http://127.0.0.1:8080 --port 8443 --admin-port 9193 --tls-cert ${live}/fullchain.pem --tls-key ${live}/privkey.pem`,
     );
     expect(said.stderr).toMatch(/--deploy-hook of certbot.*--domain/);
     expect(said.stderr).not.toContain('move it');

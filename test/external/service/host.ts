@@ -123,14 +123,15 @@ export class TestHost {
 
   /** Sends 100 requests a second to `url` while `act` runs. A request also fails if its session has not gone on. */
   async measureLoad(url: string, act: () => Promise<unknown>): Promise<HostLoad> {
-    const load = this.run(`NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt node /srv/load.mjs ${url} /run/load`);
+    const file = `/run/load-${new URL(url).hostname}`;
+    const load = this.run(`NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt node /srv/load.mjs ${url} ${file}`);
     // Its failure is reported below, unless `act` fails first.
     load.catch(() => {});
     try {
-      await this.until('test -e /run/load');
+      await this.until(`test -e ${file}`);
       await act();
     } finally {
-      await this.run('rm -f /run/load');
+      await this.run(`rm -f ${file}`);
     }
     return JSON.parse(await load);
   }

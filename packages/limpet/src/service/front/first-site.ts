@@ -8,8 +8,8 @@ import { addressesIn } from '../ports.ts';
 import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../service-files.ts';
 import { Units } from '../units.ts';
 import { checkTakeover, runAsService } from '../upgrade-service.ts';
-import { removeFront, syncFront } from './haproxy.ts';
-import { findInnerPorts, innerPortsOf } from './sites.ts';
+import { removeFront, startFront, syncFront, writeFront } from './haproxy.ts';
+import { findInnerPorts, innerPortsOf, readSites } from './sites.ts';
 
 /* The second site's install moves the first one behind the front. That changes its ports, and nothing else about it. */
 
@@ -71,18 +71,21 @@ export async function moveSite(moved: InstalledService): Promise<void> {
   };
   const files = { [serviceFile]: formatServiceUnit(plan), [socketFile]: formatSocketUnit(plan) };
   const digests = { ...moved.digests };
+  // The ports are closed between the site's stop and the front's start, so all else comes before or after.
+  const id = writeFront(readSites().map((site) => (site.name === name ? moved : site)));
   try {
     units.stop();
+    await startFront(id);
     for (const [path, text] of Object.entries(files)) {
       changes.write(path, text);
       digests[path] = digestOf(text);
     }
     changes.write(recordFileOf(name), formatRecord({ ...moved, digests }));
     runProgram(['systemctl', 'daemon-reload']);
-    await syncFront();
     const journal = units.start();
     if (journal !== null)
       throw serviceError(`${name} does not serve behind the front. journalctl -u ${name} says:\n${journal}`);
+    await syncFront();
   } catch (error) {
     units.stop();
     const failures = changes.undo();

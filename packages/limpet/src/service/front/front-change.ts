@@ -4,7 +4,7 @@ import type { InstalledService, Service } from '../installed-services.ts';
 import { problemOf, serviceError } from '../machine.ts';
 import { isInUse } from '../ports.ts';
 import { moveSite, planMove } from './first-site.ts';
-import { applyFront, isFrontUp, planFront, syncFront } from './haproxy.ts';
+import { isFrontUp, planFront, startFront, syncFront, warnOfFewFiles, writeFront } from './haproxy.ts';
 import { assertRecordsAreWhole, innerPortsOf, isAlone, readSites } from './sites.ts';
 
 /** What the install of a site does to the front, if the site is or was behind it. Call `prepare`, and then `finish` or `undo`. */
@@ -53,19 +53,24 @@ export class FrontChange {
     if (this.#first !== undefined) return { site: this.#first.name };
     if (this.#isFirst) return { port: httpPort };
     this.#isTouched = true;
-    await applyFront([...this.#others, this.#plan]);
+    await startFront(writeFront([...this.#others, this.#plan]));
     return { port: innerPortsOf(this.#plan).http };
   }
 
   /** Call it when the site serves, and has its record. */
   async finish(say: (line: string) => void): Promise<void> {
     this.#isTouched = true;
-    if (this.#first === undefined) return void (await syncFront());
-    const { name } = this.#first;
+    if (this.#first === undefined) await syncFront();
+    else await this.#move(this.#first, say);
+    if (this.#plan.front !== undefined) for (const line of warnOfFewFiles(readSites())) say(line);
+  }
+
+  async #move(first: InstalledService, say: (line: string) => void): Promise<void> {
+    const { name } = first;
     say(
       `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once, and keeps its sessions`,
     );
-    await moveSite(this.#first);
+    await moveSite(first);
   }
 
   /** Call it when the site has its former record again. Returns what has failed. */

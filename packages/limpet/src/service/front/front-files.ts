@@ -26,8 +26,37 @@ const spareConnections = 100;
 const redirectsMax = 500;
 /** Room for the connections that have not yet named their site, and how many of them one address may have. */
 const [namelessMax, namelessPerAddress] = [4_000, 256];
-/** Two files for each of these fit Linux's limit for a process. An app may have chosen its `--connections` itself. */
-const connectionsMax = 400_000;
+/** Linux's usual limit for the files of a process, and those that HAProxy needs for itself. A connection takes two. */
+const [filesMax, ownFiles] = [1_048_576, 1_000];
+
+export interface FrontMachine {
+  readonly hasIpv6: boolean;
+  /** How many files systemd can let a process open. A container may have few. */
+  readonly files: number;
+}
+
+/** A site with its caps for the two ports. */
+interface CappedSite extends Site {
+  readonly httpsMax: number;
+  readonly httpMax: number;
+}
+
+/** All caps together fit the front, so no site's crowd locks another out. If the files do not suffice, the sites share them equally. */
+export function planCaps(
+  asked: readonly Site[],
+  files: number,
+): { readonly sites: readonly CappedSite[]; readonly total: number } {
+  const room = Math.floor((Math.min(files, filesMax) - ownFiles) / 2);
+  const nameless = Math.min(namelessMax, Math.floor(room / 5));
+  const share = Math.floor((room - nameless) / asked.length);
+  const httpMax = Math.min(redirectsMax, Math.ceil(share / 10));
+  const sites = asked.map((site) => ({
+    ...site,
+    httpMax,
+    httpsMax: Math.min(site.connections + spareConnections, share - httpMax),
+  }));
+  return { sites, total: sites.reduce((sum, { httpsMax }) => sum + httpsMax + httpMax, nameless) };
+}
 
 const header = `# Written by Limpet from the records in ${recordsFolder}, and overwritten whenever they change.`;
 
@@ -51,7 +80,7 @@ KillMode=mixed
 SuccessExitStatus=143
 Restart=always
 RestartSec=500ms
-LimitNOFILE=1048576
+LimitNOFILE=${filesMax}
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE
 NoNewPrivileges=yes
@@ -78,21 +107,19 @@ ${binds.map((address) => `  bind ${address} ${options}`).join('\n')}
   tcp-request session reject if { sc0_conn_cur,sub(sess.greeted) gt ${namelessPerAddress} } !{ src 127.0.0.0/8 ::1 }`;
 }
 
-const formatBackends = ({ name, ports, connections }: Site): string => `backend ${name}.https
-  tcp-request content reject if { be_conn gt ${connections} }
+const formatBackends = ({ name, ports, httpsMax, httpMax }: CappedSite): string => `backend ${name}.https
+  tcp-request content reject if { be_conn gt ${httpsMax} }
   server site 127.0.0.1:${ports.https} send-proxy-v2
 
 backend ${name}.http
   mode http
   timeout server 1m
-  http-request deny deny_status 503 if { be_conn gt ${redirectsMax} }
+  http-request deny deny_status 503 if { be_conn gt ${httpMax} }
   server site 127.0.0.1:${ports.http} send-proxy-v2`;
 
 /** The first site gets what names no site. `id` tells this text from others, and the running HAProxy reports it. */
-export function formatFrontConfig(asked: readonly Site[], hasIpv6: boolean, id: string): string {
-  const share = Math.floor(connectionsMax / asked.length);
-  const sites = asked.map((site) => ({ ...site, connections: Math.min(site.connections, share) + spareConnections }));
-  const total = sites.reduce((sum, { connections }) => sum + connections + redirectsMax, namelessMax);
+export function formatFrontConfig(asked: readonly Site[], { hasIpv6, files }: FrontMachine, id: string): string {
+  const { sites, total } = planCaps(asked, files);
   const rules = (format: (site: string, domain: string) => string): string =>
     sites.flatMap(({ name, domains }) => domains.map((domain) => `  use_backend ${format(name, domain)}`)).join('\n');
   return `${header}

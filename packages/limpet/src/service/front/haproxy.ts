@@ -1,4 +1,4 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,6 +14,7 @@ import {
   frontSocket,
   frontUnit,
   frontUnitFile,
+  planCaps,
 } from './front-files.ts';
 import { assertRecordsAreWhole, describeSites, isAlone, readSites } from './sites.ts';
 
@@ -42,11 +43,26 @@ function findHaproxy(): string {
   );
 }
 
+/** systemd gives no unit a higher limit than its own. */
+const readFilesMax = (): number =>
+  Number(/^Max open files +\S+ +(\d+)/m.exec(readFileSync('/proc/1/limits', 'utf8'))?.[1] ?? Number.POSITIVE_INFINITY);
+
+/** Warns if the front holds fewer connections than a site would take. */
+export function warnOfFewFiles(services: readonly Service[]): readonly string[] {
+  const files = readFilesMax();
+  const short = planCaps(describeSites(services), files).sites.find((site) => site.httpsMax < site.connections);
+  return short === undefined
+    ? []
+    : [
+        `warning: the front holds only ${short.httpsMax} connections for each site, and ${short.name} takes ${short.connections}, because a process may open only ${files} files on this machine`,
+      ];
+}
+
 /** The configuration for these sites, which HAProxy has checked. Changes nothing. */
 export function planFront(services: readonly Service[]): { readonly config: string; readonly id: string } {
-  const sites = describeSites(services);
-  const id = digestOf(formatFrontConfig(sites, hasIpv6(), '')).slice(0, 16);
-  const [config, draft] = [formatFrontConfig(sites, hasIpv6(), id), `/run/${frontName}.draft`];
+  const [sites, machine] = [describeSites(services), { hasIpv6: hasIpv6(), files: readFilesMax() }];
+  const id = digestOf(formatFrontConfig(sites, machine, '')).slice(0, 16);
+  const [config, draft] = [formatFrontConfig(sites, machine, id), `/run/${frontName}.draft`];
   writeWhole(draft, config);
   try {
     runProgram([findHaproxy(), '-c', '-f', draft]);
@@ -64,15 +80,20 @@ async function askFront(): Promise<{ readonly pid: string | undefined; readonly 
   return info === '' ? null : { pid: /^Pid: (\d+)/m.exec(info)?.[1], id: /^description: (\w+)/m.exec(info)?.[1] };
 }
 
-/** Resolves when the front serves these sites. It cuts no connection, and without `isForced` it reloads only for a change. */
-export async function applyFront(services: readonly Service[], isForced = false): Promise<void> {
-  const [{ config, id }, unit, sinceMs] = [planFront(services), formatFrontUnit(findHaproxy()), Date.now()];
+/** Writes the files with which the front starts next. Returns the id of its configuration. */
+export function writeFront(services: readonly Service[]): string {
+  const [{ config, id }, unit] = [planFront(services), formatFrontUnit(findHaproxy())];
   if (readPresent(frontConfigFile) !== config) writeWhole(frontConfigFile, config);
   if (readPresent(frontUnitFile) !== unit) {
     writeWhole(frontUnitFile, unit);
     runProgram(['systemctl', 'daemon-reload']);
   }
-  runProgram(['systemctl', 'enable', '--no-reload', frontUnit]);
+  return id;
+}
+
+/** Resolves when the front serves the configuration `id`. It cuts no connection, and without `isForced` it reloads only for a change. */
+export async function startFront(id: string, isForced = false): Promise<void> {
+  const sinceMs = Date.now();
   const before = await askFront();
   if (before?.id === id && !isForced) return;
   const { isOk } = tryProgram(['systemctl', 'reload-or-restart', frontUnit]);
@@ -99,7 +120,9 @@ export async function syncFront(isForced = false): Promise<boolean> {
   assertRecordsAreWhole();
   const sites = readSites();
   const isNeeded = sites.some(({ front }) => front !== undefined) && !sites.some(isAlone);
-  if (isNeeded) await applyFront(sites, isForced);
-  else removeFront();
+  if (isNeeded) {
+    await startFront(writeFront(sites), isForced);
+    runProgram(['systemctl', 'enable', '--no-reload', frontUnit]);
+  } else removeFront();
   return isNeeded;
 }
