@@ -139,7 +139,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/`,
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/ test/http/streams/generated-bodies`,
     isVitest: true,
     node: oldestNode,
   },

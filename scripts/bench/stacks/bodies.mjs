@@ -1,6 +1,7 @@
 // What large bodies cost the proxy, as a multiple of nginx's processor time. The sides take turns, and each round begins with another one.
 // BEFORE=<a built clone> adds that version of Limpet. WAYS and CASES choose among the names below, and ROUNDS changes the number of rounds.
 import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { get as getPlain } from 'node:http';
@@ -18,7 +19,8 @@ import { copyBuild, ownClone } from './setups.mjs';
 
 const appFile = fileURLToPath(new URL('relay-app.mjs', import.meta.url));
 const rounds = Number(process.env.ROUNDS ?? 5);
-const [clients, fileMib, stalledClients] = [4, 50, 300];
+const [clients, stalledClients] = [4, 300];
+const [photoBytes, fileBytes] = [400 * 2 ** 10, 50 * 2 ** 20];
 const mebibyte = Buffer.alloc(2 ** 20, 'a');
 
 const site = [...tlsFlags, '--http2', '--compress'];
@@ -33,12 +35,20 @@ const ways = {
 
 const atOnce = (count, run) => Promise.all(Array.from({ length: count }, run));
 
-/** Each client makes `count` requests on one connection. Throws unless each has moved `bytes`. */
+/** Each client makes `count` requests, on one connection unless `more` says otherwise. Throws unless each has moved `bytes`. */
 const curl = (path, count, bytes, more = () => []) =>
   async function run({ url }, folder) {
     const report = ['--write-out', '%{http_code} %{size_download} %{size_upload}\n'];
     const target = ['--output', '/dev/null', `${url}${path}?[1-${count}]`];
-    const words = ['--silent', '--insecure', '--header', 'Accept-Encoding: gzip, br', ...report, ...more(folder), ...target];
+    const words = [
+      '--silent',
+      '--insecure',
+      '--header',
+      'Accept-Encoding: gzip, br',
+      ...report,
+      ...more(folder),
+      ...target,
+    ];
     for (const { stdout } of await atOnce(clients, () => promisify(execFile)('curl', words))) {
       const lines = stdout.split('\n').map((line) => line.split(' ').map(Number));
       const whole = lines.filter(([status, ...sizes]) => status === 200 && Math.max(...sizes) >= bytes);
@@ -59,18 +69,19 @@ async function echoMessages({ url }) {
   socket.terminate();
 }
 
-const fileBytes = fileMib * mebibyte.length;
 const cases = {
   pages: curl('/', 500, 1),
-  file: curl(`/file/${fileMib}`, 1, fileBytes),
-  photos: curl('/photo', 125, 400 * 1024),
-  upload: curl('/file', 1, fileBytes, (folder) => ['--upload-file', join(folder, 'upload')]),
+  file: curl('/large.zip', 1, fileBytes),
+  photos: curl('/photo.jpg', 125, photoBytes),
+  // Over HTTP/2 these share a connection.
+  gallery: curl('/photo.jpg', 125, photoBytes, () => ['--parallel', '--parallel-max', '6']),
+  upload: curl('/file', 1, fileBytes, (folder) => ['--upload-file', join(folder, 'large.zip')]),
   messages: (side) => atOnce(clients, () => echoMessages(side)),
 };
 
 /** Resolves with the connection, once the response has begun. Nothing of its body is read. */
 async function stall({ url }) {
-  const path = `/file/${fileMib}`;
+  const path = '/large.zip';
   if (url.startsWith('http:')) return (await once(getPlain(url + path, { agent: false }), 'response'))[0];
   const session = connectHttp2(url, { rejectUnauthorized: false });
   await once(session.request({ ':path': path }), 'response');
@@ -95,7 +106,13 @@ async function startLimpet(way, clone) {
   const upstream = way === 'pool' ? await startServer('env', (port) => [`PORT=${port}`, process.execPath, app]) : null;
   const flags = [...ways[way], ...(upstream ? ['--upstream', `http://127.0.0.1:${upstream.port}`] : ['--nodes', '1'])];
   const what = upstream ? null : isAsIs ? `"${process.execPath}" "${app}"` : app;
-  const { url, status, stop } = await startCluster({}, flags, null, what, bin);
+  const { url, status, stop } = await startCluster(
+    { FILES: process.env.FILES, LIMPET_ADOPT_SESSIONS: 'off' },
+    flags,
+    null,
+    what,
+    bin,
+  );
   const { balancers, nodes } = await status();
   const pids = [...balancers, ...(isAsIs ? nodes : [])].map(({ pid }) => pid);
   return { url, pids, stop: () => Promise.all([stop(), upstream?.stop()]) };
@@ -155,7 +172,10 @@ async function compare(way, folder) {
 export async function benchBodies() {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-bodies-'));
   try {
-    writeFileSync(join(folder, 'upload'), Buffer.alloc(fileBytes, 'a'));
+    // Every process of the app inherits it.
+    process.env.FILES = folder;
+    writeFileSync(join(folder, 'large.zip'), randomBytes(fileBytes));
+    writeFileSync(join(folder, 'photo.jpg'), randomBytes(photoBytes));
     for (const way of chosen('WAYS', ways)) await compare(way, folder);
   } finally {
     rmSync(folder, { recursive: true });

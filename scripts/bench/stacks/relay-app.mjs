@@ -1,4 +1,4 @@
-// An Express app without sessions: a page of 10 KB, a photo, a large download and upload, and a WebSocket that echoes.
+// An Express app without sessions: a page of 10 KB, a large download and upload, the files in FILES, and a WebSocket that echoes.
 import { Readable } from 'node:stream';
 import express from 'express';
 import { WebSocketServer } from 'ws';
@@ -10,15 +10,15 @@ const render = () =>
 const mebibyte = Buffer.alloc(2 ** 20, 'a');
 
 app.all('/', (_, res) => res.send(render()));
-app.get('/photo', (_, res) => res.type('jpeg').end(mebibyte.subarray(0, 400 * 1024)));
 app.get('/file/:mib', (req, res) => {
-  res.type('zip').set('Content-Length', String(req.params.mib * mebibyte.length));
+  res.set('Content-Length', String(req.params.mib * mebibyte.length));
   Readable.from(Array(Number(req.params.mib)).fill(mebibyte)).pipe(res);
 });
 app.put('/file', (req, res) => {
   let bytes = 0;
   req.on('data', ({ length }) => (bytes += length)).on('end', () => res.send(String(bytes)));
 });
-const { SOCKET, PORT } = process.env;
+const { FILES, SOCKET, PORT } = process.env;
+if (FILES) app.use(express.static(FILES));
 const server = SOCKET ? app.listen(SOCKET, () => process.send(SOCKET)) : app.listen(PORT, '127.0.0.1');
 new WebSocketServer({ server }).on('connection', (socket) => socket.on('message', (data) => socket.send(data)));

@@ -1,4 +1,5 @@
 import { type ClientHttp2Session, constants } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimitsDefault } from '@limpet/config';
 import { nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -351,6 +352,27 @@ describe('the limits on HTTP/2 times and bodies', () => {
     const upstream = () => strict.upstream.connections.find(({ bytes }) => bytes.includes('/unread'));
     expect(await slow.end(1)).toBe('reset internal');
     await until(() => upstream()?.isClosed === true);
+  });
+
+  test('serve a client whose window lets one frame through within each limit', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const frameBytes = 16_384;
+    const body = 'x'.repeat(12 * frameBytes - 1);
+    const receivedBytes = () => slow.of('data', 1).reduce((sum, { payload }) => sum + payload.length, 0);
+    strict.upstream.script = (got, connection) => connection.send(responseTo(got, body));
+    const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
+    slow.send(closed, frame('windowUpdate', 0, uint32(1_000_000)), headers(1, get('/slow')));
+    await until(() => slow.of('headers', 1).length > 0);
+    for (let count = 1; count <= 12 && slow.of('reset', 1).length === 0; count += 1) {
+      // Checks run in real time, and see each of these steps.
+      for (let step = 0; step < 3; step += 1) {
+        vi.advanceTimersByTime(60);
+        await sleep(30);
+      }
+      slow.send(frame('windowUpdate', 1, uint32(frameBytes)));
+      await until(() => receivedBytes() >= count * frameBytes - 1 || slow.of('reset', 1).length > 0);
+    }
+    expect(await slow.end(1)).toBe('answered');
   });
 
   test('reset the stream if the client reads nothing of a short response', async () => {

@@ -114,6 +114,14 @@ export class AssetDownstream implements Downstream, DownstreamListener {
   }
 
   write(chunk: Buffer): boolean {
+    return this.#write(chunk, false);
+  }
+
+  writeBorrowed(bytes: Buffer): boolean {
+    return this.#write(bytes, true);
+  }
+
+  #write(chunk: Buffer, isBorrowed: boolean): boolean {
     const comparison = this.#comparison;
     const at = this.#seenBytes;
     this.#seenBytes += chunk.length;
@@ -122,8 +130,9 @@ export class AssetDownstream implements Downstream, DownstreamListener {
       if (chunk.equals(comparison.asset.plain.subarray(at, this.#seenBytes))) return true;
       this.#assets.forget(comparison.asset);
       this.#takeOrdinaryWay(comparison, at);
-    } else if (this.#backlog.length === 0) return this.#next.write(chunk);
-    this.#backlog.push(chunk);
+    } else if (this.#backlog.length === 0)
+      return isBorrowed ? this.#next.writeBorrowed(chunk) : this.#next.write(chunk);
+    this.#backlog.push(isBorrowed ? Buffer.from(chunk) : chunk);
     return false;
   }
 

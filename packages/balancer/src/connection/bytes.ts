@@ -2,6 +2,7 @@ import { readSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
+import { lender, lentBytes } from './lent-buffers.ts';
 
 const noBytes = Buffer.alloc(0);
 /** Up to this length a loop is faster than a call into Node. */
@@ -59,6 +60,13 @@ export class ByteRange {
     return copyOf(this.source.bytes, this.from, this.to);
   }
 
+  /** The bytes themselves, which the next read overwrites. A source that has no other bytes is released. */
+  borrow(): Buffer {
+    const { source } = this;
+    if (this.length === source.bytes.length) source.release();
+    return source.bytes.subarray(this.from, this.to);
+  }
+
   startsWith(text: string): boolean {
     return text.length <= this.length && spells(this.source.bytes, this.from, text);
   }
@@ -99,7 +107,7 @@ export function spells(bytes: Buffer, from: number, text: string, length = text.
 
 const copyOf = (bytes: Buffer, from: number, to: number): Buffer => Buffer.from(bytes.subarray(from, to));
 
-/** A piece of a response's body. A body that arrives whole with its head is a range of that read, and is copied only to be forwarded. */
+/** A piece of a response's body. A large one, or a body that arrives whole with its head, is a range of its read, and is copied only to be forwarded. */
 export type BodyChunk = Buffer | ByteRange;
 
 export const bufferOf = (chunk: BodyChunk): Buffer => (chunk instanceof ByteRange ? chunk.toBuffer() : chunk);
@@ -231,6 +239,12 @@ export class SocketWriter {
   /** False: wait for the socket's 'drain', here and below. */
   write(bytes: Buffer): boolean {
     return this.socket.write(bytes, this.#callback());
+  }
+
+  /** For bytes that their owner will overwrite. */
+  writeCopy(bytes: Buffer): boolean {
+    this.#writes += Math.ceil(bytes.length / lentBytes);
+    return lender.write(this.socket, bytes, this.#written);
   }
 
   send(message: MessageBuffer): boolean {

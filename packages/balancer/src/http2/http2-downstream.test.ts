@@ -10,7 +10,9 @@ afterEach(() => {
 });
 
 /** A new stream with an incomplete request, and its Downstream. */
-async function arrive(): Promise<{ readonly stream: ServerHttp2Stream; readonly down: Http2Downstream }> {
+async function arrive(
+  isAlone = false,
+): Promise<{ readonly stream: ServerHttp2Stream; readonly down: Http2Downstream }> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -26,7 +28,7 @@ async function arrive(): Promise<{ readonly stream: ServerHttp2Stream; readonly 
     () => session.destroy(),
     () => stream.session?.destroy(),
   );
-  return { stream, down: new Http2Downstream(stream, { stream, bytesRead: 0, isWhole: false }) };
+  return { stream, down: new Http2Downstream(stream, { stream, bytesRead: 0, isWhole: false }, false, () => isAlone) };
 }
 
 type End = (stream: ServerHttp2Stream) => void;
@@ -45,6 +47,7 @@ const steps: readonly (readonly [string, (down: Http2Downstream) => unknown])[] 
   ['an interim answer', (down) => down.interim(103, ['link', '</a>'])],
   ['the head', (down) => down.head(200, '', ['x-one', '1'])],
   ['a piece', (down) => down.write(Buffer.alloc(100_000))],
+  ['a borrowed piece', (down) => down.writeBorrowed(Buffer.alloc(100_000))],
   ['the end', (down) => down.end()],
   ['a page instead', (down) => down.breakOff(renderPage('LIMPET_REQUEST_TIMEOUT', { accept: '' }))],
   ['a cut', (down) => down.cut()],
@@ -73,8 +76,12 @@ test.each(ends)('throws nothing after %s in the middle of an HTTP/2 response', a
   }
 });
 
-test('writes a response frame by frame, so that each of many streams on a slow connection shows progress', async () => {
-  const { stream, down } = await arrive();
+test.each([
+  ['frame by frame', 'write', true, [16_384, 16_384, 16_384, 10_848]],
+  ['frame by frame beside other streams', 'writeBorrowed', false, [16_384, 16_384, 16_384, 10_848]],
+  ['at once if its stream is alone', 'writeBorrowed', true, [60_000]],
+] as const)('writes a piece %s, with %s', async (_, method, isAlone, lengths) => {
+  const { stream, down } = await arrive(isAlone);
   const pieceLengths: number[] = [];
   const write = stream._write.bind(stream);
   stream._write = (piece, encoding, done) => {
@@ -82,8 +89,8 @@ test('writes a response frame by frame, so that each of many streams on a slow c
     write(piece, encoding, done);
   };
   down.head(200, '', []);
-  down.write(Buffer.alloc(60_000));
+  down[method](Buffer.alloc(60_000));
   down.end();
   await new Promise((resolve) => stream.once('finish', resolve));
-  expect(pieceLengths).toEqual([16_384, 16_384, 16_384, 10_848]);
+  expect(pieceLengths).toEqual(lengths);
 });

@@ -56,6 +56,7 @@ export class Http2Request implements IncomingRequest {
     peer: RemotePeer,
     progress: ReadProgress,
     cache: ConnectionCache,
+    isAlone: () => boolean,
   ) {
     this.cache = cache;
     this.method = fields[':method'] ?? '';
@@ -68,7 +69,7 @@ export class Http2Request implements IncomingRequest {
     this.#isEnded = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
     this.mayBeLarge = !this.#isEnded && !(Number(fields['content-length']) <= streamWindowBytes);
     this.body = this.#isEnded ? { stream, bytesRead: 0, isWhole: true } : openBody(stream, () => this.down.isEnded);
-    this.down = new Http2Downstream(stream, this.body, fields.te !== undefined);
+    this.down = new Http2Downstream(stream, this.body, fields.te !== undefined, isAlone);
   }
 
   get logged(): LoggedRequest {
@@ -88,10 +89,13 @@ export class Http2Request implements IncomingRequest {
   /** Not needed: streams are framed independently. */
   beLast(): void {}
 
-  /** Aborts the request if its client sends or reads too slowly, and returns that limit. `passedMs`: time since the last check. */
-  checkTimeouts(limits: ClientLimits, passedMs: number, nowMs: number): ReportedLimit | null {
-    const { waitsSinceMs } = this.down;
-    if (waitsSinceMs !== null && this.#progress.isStalled(waitsSinceMs, limits.writeStallMs, nowMs)) {
+  /**
+   * Aborts the request if its client sends or reads too slowly, and returns that limit. `sentAtMs`: when its connection last sent a part
+   * of any response. `passedMs`: time since the last check.
+   */
+  checkTimeouts(limits: ClientLimits, sentAtMs: number, passedMs: number, nowMs: number): ReportedLimit | null {
+    const sinceMs = this.down.pausesSinceMs(sentAtMs, limits.writeStallMs);
+    if (sinceMs !== null && this.#progress.isStalled(sinceMs, limits.writeStallMs, nowMs)) {
       this.down.cut();
       return 'writeStallMs';
     }

@@ -24,7 +24,7 @@ import {
   statusLine,
   withCrlf,
 } from '../http/response-head.ts';
-import { responseHeadBytesMax } from '../limits/limits.ts';
+import { bufferedBytesMax, responseHeadBytesMax } from '../limits/limits.ts';
 
 export interface ResponseSink {
   /** Also called for an interim response (status below 200), after which another head follows. */
@@ -38,6 +38,14 @@ const sizeDigitsMax = 12;
 const extensions = /^(?:;[!#$%&'*+.^_`|~0-9A-Za-z-]+(?:=(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+|"[\t !#-[\]-~]*"))?)*$/;
 const sizeLineMax = 1_024;
 
+/** The body in a read of at least this length is passed on without a copy. */
+const largeReadBytes = 32 * 1024;
+/**
+ * All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. A stalled client
+ * holds a copy of one read, so a larger one would cost memory.
+ */
+export const readBuffer = Buffer.allocUnsafeSlow(128 * 1024);
+
 type ParserState = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
 
 /** Incremental parser for the responses on one upstream connection. It is strict about framing; the sink checks the rest. */
@@ -49,6 +57,8 @@ export class ResponseReader {
   #partial: Buffer | null = null;
   /** Bytes left in the current body or chunk. */
   #left = 0;
+  /** During a large read: the pieces of the body that have been found in it. */
+  #pieces: Buffer[] | null = null;
 
   constructor(sink: ResponseSink) {
     this.#sink = sink;
@@ -65,10 +75,13 @@ export class ResponseReader {
   readBorrowed(bytes: Buffer, length: number): string | null {
     const source = new ByteSource(bytes);
     const received = this.#part === 'head' && this.#partial === null ? this.#readPlain(source, length) : null;
-    if (received === null || received.head.bytes !== length - received.end) {
-      source.detach(length);
+    if (received === null || received.head.bytes !== length - received.end || length > bufferedBytesMax) {
+      const bodyAt = received?.end ?? 0;
+      const isInBody = received !== null || (this.#part !== 'head' && this.#partial === null);
+      const isLarge = isInBody && length - bodyAt >= largeReadBytes;
+      source.detach(isLarge ? bodyAt : length);
       if (received !== null) this.#beginResponse(received);
-      return this.read(source.bytes.subarray(received?.end));
+      return isLarge ? this.#readInPlace(bytes.subarray(bodyAt, length)) : this.read(source.bytes.subarray(bodyAt));
     }
     // The whole response is in this read, and is usually forwarded before the next one.
     try {
@@ -77,6 +90,39 @@ export class ResponseReader {
       this.#sink.data(new ByteRange(source, received.end, length));
       this.#finish();
       return null;
+    } finally {
+      source.detach(length);
+    }
+  }
+
+  /** Parses borrowed bytes that follow a head. All of the body in them reaches the sink as one range. */
+  #readInPlace(bytes: Buffer): string | null {
+    this.#pieces = [];
+    try {
+      const fault = this.read(bytes);
+      this.#partial &&= Buffer.from(this.#partial);
+      this.#passPieces();
+      return fault;
+    } finally {
+      this.#pieces = null;
+    }
+  }
+
+  #addPiece(piece: Buffer): void {
+    if (this.#pieces === null) this.#sink.data(piece);
+    else this.#pieces.push(piece);
+  }
+
+  /** Moves the pieces together, over the lines of the chunks between them. */
+  #passPieces(): void {
+    const first = this.#pieces?.shift();
+    if (first === undefined || this.#pieces === null) return;
+    const rest = Buffer.from(first.buffer, first.byteOffset);
+    let { length } = first;
+    for (const piece of this.#pieces.splice(0)) length += piece.copy(rest, length);
+    const source = new ByteSource(rest.subarray(0, length));
+    try {
+      this.#sink.data(new ByteRange(source, 0, length));
     } finally {
       source.detach(length);
     }
@@ -118,7 +164,7 @@ export class ResponseReader {
       case 'trailers':
         return this.#readTrailers(bytes);
       case 'until-close':
-        this.#sink.data(bytes);
+        this.#addPiece(bytes);
         return bytes.length;
       default:
         return this.#readBody(bytes);
@@ -148,7 +194,7 @@ export class ResponseReader {
   #readBody(bytes: Buffer): number {
     const taken = Math.min(this.#left, bytes.length);
     this.#left -= taken;
-    this.#sink.data(taken === bytes.length ? bytes : bytes.subarray(0, taken));
+    this.#addPiece(taken === bytes.length ? bytes : bytes.subarray(0, taken));
     if (this.#left > 0) return taken;
     if (this.#part === 'chunk') this.#part = 'chunk-end';
     else this.#finish();
@@ -186,6 +232,7 @@ export class ResponseReader {
   }
 
   #finish(trailers?: readonly string[]): void {
+    this.#passPieces();
     this.#part = 'over';
     this.#sink.end(trailers);
   }

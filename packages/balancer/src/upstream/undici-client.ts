@@ -2,6 +2,7 @@ import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
 import { guardEvents } from '../connection/exceptions.ts';
+import { countGarbage } from '../connection/garbage.ts';
 import { Upload } from '../http/request-body.ts';
 import { type ResponseHead, readResponseHead } from '../http/response-head.ts';
 import type { BudgetConsumer, ConnectionBudget } from '../limits/concurrency.ts';
@@ -168,6 +169,7 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   }
 
   onResponseData(_: unknown, chunk: Buffer): void {
+    countGarbage(chunk);
     this.#guard(() => this.#handler.data(chunk));
   }
 

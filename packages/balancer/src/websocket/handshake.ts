@@ -7,6 +7,7 @@ import httpProxy from 'http-proxy';
 import { probeClient } from '../connection/client-probes.ts';
 import { closeWhenQuiet, lingeringClose, serveHalfClosed } from '../connection/closing.ts';
 import { endAfter, guardEvents } from '../connection/exceptions.ts';
+import { countGarbage } from '../connection/garbage.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
@@ -207,7 +208,7 @@ function keepTunnel(client: Socket, upstream: Socket, closed: () => void): void 
   let open = 2;
   const join = (one: Socket, other: Socket): void => {
     one.allowHalfOpen = true;
-    one.once('end', bound);
+    one.on('data', countGarbage).once('end', bound);
     one.once('close', () => {
       bound();
       other.destroySoon();

@@ -1,9 +1,11 @@
 import { connect, type Socket } from 'node:net';
+import { readBuffer } from '@limpet/balancer/responses';
 
 /** Receives what happens on a connection to the command, while it has that connection. */
 export interface ConnectionUser {
   onConnect(): void;
-  onBytes(bytes: Buffer): void;
+  /** So many bytes have been read into `readBuffer`. */
+  onRead(length: number): void;
   onDrain(): void;
   /** `error`: null for an orderly close by the command. */
   onEnd(error: NodeJS.ErrnoException | null): void;
@@ -11,8 +13,6 @@ export interface ConnectionUser {
 
 /** An idle connection may hold one of the command's threads. */
 const idleMsMax = 1_000;
-/** All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. */
-const sharedBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
 /** A connection to the command, which carries one request at a time. */
 export class CommandConnection {
@@ -27,7 +27,7 @@ export class CommandConnection {
     this.user = user;
     const callback = (length: number): true => {
       if (this.user === null) this.socket.destroy();
-      else this.user.onBytes(Buffer.from(sharedBuffer.subarray(0, length)));
+      else this.user.onRead(length);
       return true;
     };
     // Half-open, because a command that has sent all may still read.
@@ -36,7 +36,7 @@ export class CommandConnection {
       port,
       noDelay: true,
       allowHalfOpen: true,
-      onread: { buffer: sharedBuffer, callback },
+      onread: { buffer: readBuffer, callback },
     });
     this.socket = socket;
     socket.on('connect', () => this.user?.onConnect());

@@ -1,12 +1,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   type BodyChunk,
-  bufferOf,
+  ByteRange,
+  countGarbage,
   hasUnreadReset,
+  lender,
   type ReceivedHead,
   type ResponseHead,
   ResponseReader,
   type ResponseSink,
+  readBuffer,
 } from '@limpet/balancer/responses';
 import { connectionAuthScheme, isSafe } from '@limpet/core';
 import { CommandConnection, type ConnectionUser, type IdleConnections } from './connection.ts';
@@ -136,6 +139,7 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
   #readBody(): void {
     const req = this.#req;
     req.on('data', (chunk: Buffer) => {
+      countGarbage(chunk);
       this.#write(this.#isChunked ? [`${chunk.length.toString(16)}\r\n`, chunk, '\r\n'] : [chunk]);
     });
     // The command sees a cut body as cut. After a refusal only the socket tells of that, and the command may wait for the rest.
@@ -169,8 +173,10 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     this.#req.resume();
   }
 
-  onBytes(bytes: Buffer): void {
-    const fault = this.#isResponseWhole ? 'bytes after the end of a response' : this.#reader.read(bytes);
+  onRead(length: number): void {
+    const fault = this.#isResponseWhole
+      ? 'bytes after the end of a response'
+      : this.#reader.readBorrowed(readBuffer, length);
     if (fault !== null) this.#isReusable = false;
     if (this.#isResponseWhole) this.#release();
     else if (this.#isOnUsed && (fault !== null || this.#connection === null)) this.#sendAgain();
@@ -203,8 +209,8 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
     const connection = this.#connection;
     if (this.#head === null || connection === null) return;
     this.#isHeadHeld = false;
-    const bytes = bufferOf(chunk);
-    this.#res.write(bytes);
+    if (chunk instanceof ByteRange) lender.writeResponse(this.#res, chunk.borrow());
+    else this.#res.write(chunk);
     if (this.#res.writableLength <= waitingBytesMax || connection.socket.isPaused()) return;
     connection.socket.pause();
     this.#res.once('drain', () => connection.socket.resume());
@@ -217,6 +223,7 @@ export class Exchange implements ConnectionUser, ResponseSink, UnsentRequest {
       this.#res.addTrailers(
         lines.flatMap((name, at) => (at % 2 === 0 ? [[name, lines[at + 1] ?? ''] as [string, string]] : [])),
       );
+    this.#head.source?.release();
     this.#isResponseWhole = true;
     this.#connection.socket.resume();
     this.#res.end();

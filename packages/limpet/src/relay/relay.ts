@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { countGarbage } from '@limpet/balancer/responses';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
 import type { CommandPort } from './command-port.ts';
 import { IdleConnections } from './connection.ts';
@@ -58,6 +59,7 @@ export class Relay implements ExchangeContext {
       this.forget(request);
       socket.write(Buffer.concat([Buffer.from(formatRequestHead(req), 'latin1'), early]));
       client.pipe(socket).pipe(client, { end: false });
+      for (const one of [client, socket]) one.on('data', countGarbage);
       const end = (): void => void client.destroySoon();
       socket.once('close', () => (socket.bytesRead === 0 ? this.afterBreak(end) : end()));
     };

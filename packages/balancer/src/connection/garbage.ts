@@ -1,0 +1,28 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+
+/** With less, the bytes that wait in the windows of HTTP/2 would outlive two collections, and so become old. */
+const garbageBytesMax = 8 * 1024 * 1024;
+
+type Collect = (options: { readonly type: 'minor' }) => void;
+
+let garbageBytes = 0;
+let collect: Collect | null = null;
+
+/**
+ * Call for each chunk of a long body that Node has read into new memory. Such chunks hardly fill the young generation, so V8 would let them
+ * pile up, and then collect the whole heap for them. A collection of the young generation frees them in a fraction of that time.
+ */
+export function countGarbage({ length }: Buffer): void {
+  garbageBytes += length;
+  if (garbageBytes < garbageBytesMax) return;
+  garbageBytes = 0;
+  collect ??= exposeCollector();
+  collect({ type: 'minor' });
+}
+
+/** Only a new context gets the function. */
+function exposeCollector(): Collect {
+  setFlagsFromString('--expose-gc');
+  return runInNewContext('gc');
+}
