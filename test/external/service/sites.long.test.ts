@@ -222,6 +222,17 @@ describe('behind the front', () => {
     expect(await visitors('slow wiki.test 20')).toBe('40');
   });
 
+  test('a site that hangs gets no more connections than its cap', async () => {
+    const signal = (name: string): string => `systemctl kill -s ${name} wiki`;
+    const count = `ss -Htn state established dport = ${await innerPortOf('wiki')} | wc -l`;
+    await host.run(signal('STOP'));
+    const seen = await visitors(`queue wiki.test 700 200 'curl -sS https://shop.test/name; echo; ${count}'`).finally(
+      () => host.run(signal('CONT')),
+    );
+    expect(seen).toBe('shop\n500');
+    await host.until('curl -fsS https://wiki.test/name');
+  });
+
   test('the life of one site cuts no connection of the others', async () => {
     const others = ['shop', 'wiki'];
     for (const name of others) await host.run(`systemd-run --unit hold-${name} curl -sSN https://${name}.test/events`);

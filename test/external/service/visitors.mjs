@@ -59,6 +59,15 @@ const kinds = {
     return `${sockets.filter((one) => one.authorized).length} ${execSync(command)}`;
   },
 
+  /** The same for a site that does not respond. The command runs when `refusals` connections have been closed. */
+  async queue(name, count, refusals, command) {
+    let left = Number(refusals);
+    await new Promise((resolve) => {
+      for (let at = 0; at < Number(count); at++) closed(greet(name)).then(() => --left === 0 && resolve());
+    });
+    return execSync(command);
+  },
+
   /** Sends a byte of a greeting or a head each second on many connections. Prints how many were let in, once all are closed. */
   async drip(name, port, count) {
     const begin =
