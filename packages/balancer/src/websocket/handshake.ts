@@ -150,6 +150,8 @@ export class WebSocketUpgrade {
         // http-proxy writes the head as a string, which has one character for each byte.
         this.socket.setDefaultEncoding('latin1');
         openTunnel.call(sent, message, upstream, early);
+        // Not before the pipes: the bytes that came with the 101 would go to this listener alone.
+        for (const one of [this.socket, upstream]) one.on('data', countGarbage);
       } catch (error) {
         endAfter(error, this.socket);
       }
@@ -208,7 +210,7 @@ function keepTunnel(client: Socket, upstream: Socket, closed: () => void): void 
   let open = 2;
   const join = (one: Socket, other: Socket): void => {
     one.allowHalfOpen = true;
-    one.on('data', countGarbage).once('end', bound);
+    one.once('end', bound);
     one.once('close', () => {
       bound();
       other.destroySoon();
