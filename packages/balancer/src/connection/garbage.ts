@@ -1,8 +1,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** With less, the bytes that wait in the windows of HTTP/2 would outlive two collections, and so become old. */
-const garbageBytesMax = 8 * 1024 * 1024;
+/** At twice as much, V8 already begins to collect the whole heap. */
+const garbageBytesMax = 4 * 1024 * 1024;
 
 type Collect = (options: { readonly type: 'minor' }) => void;
 
