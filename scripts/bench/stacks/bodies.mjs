@@ -104,7 +104,10 @@ async function startLimpet(way, clone) {
   const [app, bin] = [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
   const isAsIs = ways[way].includes('--as-is');
   const upstream = way === 'pool' ? await startServer('env', (port) => [`PORT=${port}`, process.execPath, app]) : null;
-  const flags = [...ways[way], ...(upstream ? ['--upstream', `n1=http://127.0.0.1:${upstream.port}`] : ['--nodes', '1'])];
+  const flags = [
+    ...ways[way],
+    ...(upstream ? ['--upstream', `n1=http://127.0.0.1:${upstream.port}`] : ['--nodes', '1']),
+  ];
   const what = upstream ? null : isAsIs ? `"${process.execPath}" "${app}"` : app;
   const { url, status, stop } = await startCluster(
     { FILES: process.env.FILES, LIMPET_ADOPT_SESSIONS: 'off' },

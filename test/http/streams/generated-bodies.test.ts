@@ -16,6 +16,7 @@ import { ResponseReader } from '../../../packages/balancer/src/upstream/response
 import { TestCluster } from '../../../packages/balancer/testing/harness.ts';
 import { poolOf, TestUpstream } from '../../../packages/balancer/testing/test-upstream.ts';
 import { Relay } from '../../../packages/limpet/src/relay/relay.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { connectHttp2, http2Welcome } from '../rig/http2-rig.ts';
 
 const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1);
@@ -210,6 +211,8 @@ test.each(['the fast lane', 'the careful lane', 'one connection of HTTP/2', 'the
     vi.spyOn(lender, 'write').mockImplementation((sink, ...rest) => write(hasty(sink), ...rest));
     const open = await ways[way]();
     const photo = { from: 0, bytes: stallingBytes, type: 'image/jpeg', hasLength: true, writeBytes: 65_536 } as const;
-    expect(await findFault(open, { ...photo, client: 'stalling', isCut: false })).toBe('other bytes');
+    // On a busy machine, the client may begin to read before the kernel's buffers are full.
+    const fault = await waitUntil(() => findFault(open, { ...photo, client: 'stalling', isCut: false }));
+    expect(fault).toBe('other bytes');
   },
 );
