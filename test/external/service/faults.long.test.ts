@@ -80,7 +80,7 @@ describe('limpet service install', () => {
     host.write(`${folder}/app.cjs`, app);
     const args = String.raw`'a "b" \c' '$HOME %n' ';' ''`;
     await host.run(
-      `cd '${folder}'\nlimpet service install app.cjs --name blog --nodes 1 --port 81 --admin-port 9091 -- ${args}`,
+      `cd '${folder}'\ncp -a /srv/shop/node_modules .\nlimpet service install app.cjs --name blog --nodes 1 --port 81 --admin-port 9091 -- ${args}`,
     );
     expect(JSON.parse(await host.run('curl -fsS http://127.0.0.1:81/'))).toEqual([
       ['a "b" \\c', '$HOME %n', ';', ''],

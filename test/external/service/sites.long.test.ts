@@ -293,9 +293,9 @@ describe('a new machine with Debian 13', () => {
         `systemctl stop ${name}\ntar -czf ~/${name}.tar.gz /srv/${name} /var/lib/${name} /etc/limpet/${name}.*`;
       await Promise.all([fresh.boot(debian13), host.run(`${backUp('shop')}\n${backUp('wiki')}`)]);
       for (const file of [
-        '/root/shop.tar.gz',
-        '/root/wiki.tar.gz',
-        '/root/shop.jar',
+        'root/shop.tar.gz',
+        'root/wiki.tar.gz',
+        'root/shop.jar',
         '/usr/local/share/ca-certificates/pebble.crt',
       ])
         copyFileSync(host.pathOf(file), fresh.pathOf(file));

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { type Duplex, pipeline } from 'node:stream';
@@ -8,8 +8,17 @@ import type { Screen } from '../base/terminal/screen.ts';
 import { packageFiles } from '../package-files.ts';
 import { may } from './access.ts';
 import type { Target } from './find-target.ts';
-import { startArguments, userOf, workingFolderOf } from './installed-services.ts';
-import { becomeUser, canChangeUser, commandAs, findAccount, isRoot, serviceError, variablesOf } from './machine.ts';
+import { type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
+import {
+  becomeUser,
+  canChangeUser,
+  commandAs,
+  findAccount,
+  isRoot,
+  serviceError,
+  systemPath,
+  variablesOf,
+} from './machine.ts';
 import { adviseInstall, findUpgradeWarnings } from './upgrade-advice.ts';
 
 /** The other variables of root's shell may hold its credentials. */
@@ -71,4 +80,25 @@ export async function runAsUser(
   });
   screen.lines(warnings);
   return code ?? 130;
+}
+
+/** The object that a command with `--json` has printed. A configuration file may print lines of its own. */
+export const parseResult = (output: string) =>
+  JSON.parse(output.split('\n').findLast((line) => line.startsWith('{')) ?? '{}');
+
+const statusBytesMax = 16 * 1024 * 1024;
+
+/** The output of `limpet status --json`, from the service's own Limpet and as its user. Null if that takes longer than `timeoutMs`. */
+export function askStatus(service: Service, timeoutMs: number): Promise<string | null> {
+  const account = isRoot() ? findAccount(userOf(service)) : undefined;
+  if (account === null) return Promise.resolve('');
+  const words = [service.node, '--', service.command, 'status', '--json'];
+  const env = { PATH: systemPath, LIMPET_RUN_DIR: service.runDir, ...(account && variablesOf(account)) };
+  const options = { cwd: '/', env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: statusBytesMax } as const;
+  return new Promise((resolve) => {
+    // In a session of its own, the user's code cannot reach root's terminal.
+    execFile('setsid', account ? commandAs(account, words) : words, options, (error, stdout) =>
+      resolve(error?.killed ? null : stdout),
+    );
+  });
 }

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { parseResult } from '../ask-service.ts';
 import { Changes, readPresent } from '../changes.ts';
 import { flagsBehindFront } from '../https/domains.ts';
 import { digestOf, formatRecord, type InstalledService, recordFileOf, startArguments } from '../installed-services.ts';
 import { problemOf, runProgram, serviceError } from '../machine.ts';
 import { addressesIn } from '../ports.ts';
+import { parseResult } from '../run-as-user.ts';
 import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../service-files.ts';
 import { Units } from '../units.ts';
 import { checkTakeover, runAsService } from '../upgrade-service.ts';

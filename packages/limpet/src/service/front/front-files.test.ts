@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { planCaps, type Site } from './front-files.ts';
+import { type FrontedSite, planCaps } from './front-files.ts';
 import { innerPortRange } from './sites.ts';
 
-const sitesOf = (limits: readonly number[]): readonly Site[] =>
+const sitesOf = (limits: readonly number[]): readonly FrontedSite[] =>
   limits.map((connections, at) => ({ name: `s${at}`, domains: [], ports: { https: 801, http: 802 }, connections }));
 
 test('the front holds what all sites take together', () => {

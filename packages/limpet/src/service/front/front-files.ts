@@ -12,7 +12,7 @@ export const frontUnitFile = join(unitsFolder, frontUnit);
 export const frontConfigFile = join(recordsFolder, `${frontName}.cfg`);
 export const frontSocket = `/run/${frontName}/control`;
 
-export interface Site {
+export interface FrontedSite {
   readonly name: string;
   readonly domains: readonly string[];
   readonly ports: InnerPorts;
@@ -36,14 +36,14 @@ export interface FrontMachine {
 }
 
 /** A site with its caps for the two ports. */
-interface CappedSite extends Site {
+interface CappedSite extends FrontedSite {
   readonly httpsMax: number;
   readonly httpMax: number;
 }
 
 /** All caps together fit the front, so no site's crowd locks another out. If the files do not suffice, the sites share them equally. */
 export function planCaps(
-  asked: readonly Site[],
+  asked: readonly FrontedSite[],
   files: number,
 ): { readonly sites: readonly CappedSite[]; readonly total: number } {
   const room = Math.floor((Math.min(files, filesMax) - ownFiles) / 2);
@@ -118,7 +118,7 @@ backend ${name}.http
   server site 127.0.0.1:${ports.http} send-proxy-v2`;
 
 /** The first site gets what names no site. `id` tells this text from others, and the running HAProxy reports it. */
-export function formatFrontConfig(asked: readonly Site[], { hasIpv6, files }: FrontMachine, id: string): string {
+export function formatFrontConfig(asked: readonly FrontedSite[], { hasIpv6, files }: FrontMachine, id: string): string {
   const { sites, total } = planCaps(asked, files);
   const rules = (format: (site: string, domain: string) => string): string =>
     sites.flatMap(({ name, domains }) => domains.map((domain) => `  use_backend ${format(name, domain)}`)).join('\n');

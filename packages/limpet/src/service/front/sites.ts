@@ -10,7 +10,7 @@ import {
 } from '../installed-services.ts';
 import { serviceError } from '../machine.ts';
 import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
-import type { Site } from './front-files.ts';
+import type { FrontedSite } from './front-files.ts';
 
 /* A site is a service with `--domain`. What root's records say about the sites. */
 
@@ -67,7 +67,7 @@ export function assertRecordsAreWhole(except = ''): void {
 }
 
 /** The sites behind the front, the oldest first. Throws LIMPET_SERVICE for a record with a value that no install has written. */
-export function describeSites(services: readonly Service[]): readonly Site[] {
+export function describeSites(services: readonly Service[]): readonly FrontedSite[] {
   return services
     .filter(({ front }) => front !== undefined)
     .toSorted(

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
-import { serviceError, systemPath } from './machine.ts';
+import { serviceError, systemPath } from '../machine.ts';
 
 /** Only root can open it, so no app can hold it. */
 const lockFile = '/run/limpet-services.lock';
