@@ -111,7 +111,8 @@ describe('services without a front', () => {
 
 describe('the second site', () => {
   test('is refused, with the step, while the first cannot move', async () => {
-    await host.run(install('shop', '--domain shop.test'));
+    // If the site is held up for some seconds, the load opens more connections than one address may have.
+    await host.run(install('shop', '--domain shop.test --address-connections 2000'));
     await expectSession();
     const orders = await countOrders(host);
     expect(await host.refusal(installWiki)).toContain('apt-get install haproxy');
