@@ -1,10 +1,12 @@
+import { attempt } from '@limpet/core';
 import { type FollowedLog, raiseFirstSegment } from './log-set.ts';
 import type { LogWriter } from './log-writer.ts';
 import type { SessionIndex } from './session-index.ts';
 
 /*
  * Room is freed one segment at a time, so it takes no more than a segment or two to free any amount. Compaction does so in the worker's own
- * log, reclamation in the logs of dead workers.
+ * log, reclamation in the logs of dead workers. While rewritten segments wait for the disk, both go on with the next ones, so that one sync
+ * frees many.
  */
 
 /** Calls back when all records written or read so far are durable enough to delete older ones; with false if the sync failed. */
@@ -63,27 +65,23 @@ export interface CompactionParts {
   /** Whether the segment may have notes that their recipients have yet to read. */
   readonly hasFreshNotes: (segment: number) => boolean;
   readonly whenDurable: WhenDurable;
+  /** Whether so many bytes of copies fit beside those that wait for the disk. */
+  readonly hasRoomFor: (bytes: number) => boolean;
   /** Called after files were deleted. */
   readonly freed: () => void;
 }
 
-/**
- * Rewrites the sessions that need the oldest segment of this process's log, and deletes it. While rewritten segments wait for the disk, it
- * goes on with the next ones, so that one sync frees many.
- */
+/** Rewrites the sessions that need the oldest segment of this process's log, and deletes it. */
 export class Compaction {
   readonly #parts: CompactionParts;
-  readonly #hasRoomFor: (bytes: number) => boolean;
   #scan: SegmentScan | null = null;
   /** No session needs this segment, or one before it. */
   #rewritten = 0;
   /** The deletions that wait for the disk. */
   #waiting = 0;
 
-  /** `hasRoomFor`: whether so many bytes of copies fit beside those that wait for the disk. */
-  constructor(parts: CompactionParts, hasRoomFor: (bytes: number) => boolean) {
+  constructor(parts: CompactionParts) {
     this.#parts = parts;
-    this.#hasRoomFor = hasRoomFor;
   }
 
   /** Whether a rewritten segment is still there. */
@@ -108,11 +106,11 @@ export class Compaction {
   }
 
   #begin(isDue: () => boolean): SegmentScan | null {
-    const { index, log, writer } = this.#parts;
+    const { index, log, writer, hasRoomFor } = this.#parts;
     if (!isDue()) return null;
     if (writer.oldest === null) writer.roll();
     const next = writer.sealedAfter(this.#rewritten);
-    if (next === null || (this.#waiting > 0 && !this.#hasRoomFor(log.liveIn.get(next) ?? 0))) return null;
+    if (next === null || !hasRoomFor(log.liveIn.get(next) ?? 0)) return null;
     this.#scan = new SegmentScan(index, log.number, next);
     return this.#scan;
   }
@@ -139,29 +137,55 @@ export class Compaction {
 /** The oldest segment of the log that a session needs; infinity if there is none. */
 const firstNeeded = ({ liveIn }: FollowedLog): number => Math.min(...liveIn.keys());
 
-const hasUnneeded = (log: FollowedLog): boolean => !log.isObsolete && firstNeeded(log) > Math.max(1, log.firstSegment);
+type ReclamationParts = Pick<CompactionParts, 'index' | 'whenDurable' | 'hasRoomFor' | 'freed'>;
+
+/** Segments of a dead worker's log whose deletion waits for the disk. */
+interface Deletion {
+  readonly log: FollowedLog;
+  /** The first segment that stays. */
+  readonly first: number;
+  readonly bytes: number;
+}
 
 /**
  * Frees the logs of dead workers. Every worker has the whole index, so each can tell that no session needs a segment, without an agreement
  * of all and whatever the view.
  */
 export class Reclamation {
-  readonly #parts: Pick<CompactionParts, 'index' | 'whenDurable' | 'freed'>;
+  readonly #parts: ReclamationParts;
+  readonly #deletions = new Set<Deletion>();
   #scan: SegmentScan | null = null;
-  #isFreeing = false;
 
-  constructor(parts: Pick<CompactionParts, 'index' | 'whenDurable' | 'freed'>) {
+  constructor(parts: ReclamationParts) {
     this.#parts = parts;
+  }
+
+  /** The size of the segments whose deletion waits for the disk. */
+  get rewrittenBytes(): number {
+    let sum = 0;
+    for (const { bytes } of this.#deletions) sum += bytes;
+    return sum;
+  }
+
+  /** The first segment of the log that is neither freed nor waits for that. */
+  #firstKept(log: FollowedLog): number {
+    let kept = Math.max(1, log.firstSegment);
+    for (const one of this.#deletions) if (one.log === log) kept = Math.max(kept, one.first);
+    return kept;
+  }
+
+  #hasUnneeded(log: FollowedLog): boolean {
+    return !log.isObsolete && firstNeeded(log) > this.#firstKept(log);
   }
 
   /** Frees the segments that nothing needs, in logs that have been read to their ends since their writers ended. */
   free(ended: readonly FollowedLog[]): void {
     for (const log of ended) {
       const first = firstNeeded(log);
-      if (!hasUnneeded(log)) continue;
+      if (!this.#hasUnneeded(log)) continue;
       if (first === Number.POSITIVE_INFINITY) this.delete(log);
       else
-        this.#whenDurable(() => {
+        this.#whenDurable(log, first, () => {
           log.segments.freeBelow(first);
           raiseFirstSegment(log, first);
         });
@@ -172,7 +196,7 @@ export class Reclamation {
   delete(log: FollowedLog): void {
     // An emptied file no longer shows that its last write was torn.
     log.isTorn ||= log.reader?.hasTail === true;
-    this.#whenDurable(() => {
+    this.#whenDurable(log, Number.POSITIVE_INFINITY, () => {
       log.segments.deleteAll();
       log.isObsolete = true;
     });
@@ -185,11 +209,12 @@ export class Reclamation {
   step(bytesMax: number, ended: readonly FollowedLog[], takeOver: (key: Uint8Array) => boolean): boolean {
     if (this.#scan?.isDone !== false) {
       // Copies go into the reserve. While a segment cannot be freed, more of them would use it up.
-      if (ended.some(hasUnneeded)) return false;
+      if (ended.some((log) => this.#hasUnneeded(log))) return false;
       const leftIn = (log: FollowedLog) => log.liveIn.get(firstNeeded(log)) ?? 0;
       const [log] = ended.filter(leftIn).sort((a, b) => leftIn(a) - leftIn(b) || (a.name < b.name ? -1 : 1));
       if (log === undefined || (this.#scan?.log === log.number && this.#scan.segment === firstNeeded(log)))
         return false;
+      if (!this.#parts.hasRoomFor(leftIn(log))) return false;
       this.#scan = new SegmentScan(this.#parts.index, log.number, firstNeeded(log));
     }
     return this.#scan.step(bytesMax, takeOver);
@@ -200,11 +225,13 @@ export class Reclamation {
     this.#scan = null;
   }
 
-  #whenDurable(free: () => void): void {
-    if (this.#isFreeing) return;
-    this.#isFreeing = true;
+  #whenDurable(log: FollowedLog, first: number, free: () => void): void {
+    const kept = this.#firstKept(log);
+    if (first <= kept) return;
+    const deletion = { log, first, bytes: attempt(() => log.segments.bytesBetween(kept, first), 0) };
+    this.#deletions.add(deletion);
     this.#parts.whenDurable((isDurable) => {
-      this.#isFreeing = false;
+      this.#deletions.delete(deletion);
       try {
         if (isDurable) free();
       } catch {

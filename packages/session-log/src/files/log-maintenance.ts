@@ -66,26 +66,35 @@ export class LogMaintenance {
 
   constructor(parts: MaintainedParts) {
     const { index, logs, writer, room, whenDurable } = parts;
-    const shared = { index, whenDurable, freed: () => room.measure() };
+    const hasRoomFor = (bytes: number): boolean => this.#hasRoomForCopies(bytes);
+    const shared = { index, whenDurable, hasRoomFor, freed: () => room.measure() };
     const hasFreshNotes = (segment: number) => this.#notesIn.some((notes) => notes.has(segment));
     this.#parts = parts;
-    const hasRoomFor = (bytes: number): boolean => {
-      const segmentBytes = parts.segmentBytes(room.usage);
-      const isInReserve = this.#compaction.rewrittenBytes + segmentBytes <= this.#reserveBytes;
-      return isInReserve || room.has('change', bytes + segmentBytes);
-    };
-    this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes }, hasRoomFor);
+    this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes });
     this.#reclamation = new Reclamation(shared);
   }
 
-  /** This log's part of the reserve. Without it, the compaction of a full log would free only one segment for each sync. */
+  /** The size of the segments of all logs whose deletion waits for the disk. */
+  get #rewrittenBytes(): number {
+    return this.#compaction.rewrittenBytes + this.#reclamation.rewrittenBytes;
+  }
+
+  /** Beyond the reserve, copies leave as much room as they take, for the writes that come during the sync. */
+  #hasRoomForCopies(bytes: number): boolean {
+    const [{ room }, rewrittenBytes] = [this.#parts, this.#rewrittenBytes];
+    if (rewrittenBytes === 0) return true;
+    const segmentBytes = this.#parts.segmentBytes(room.usage);
+    return rewrittenBytes + segmentBytes <= this.#reserveBytes || room.has('change', bytes + segmentBytes + rewrittenBytes);
+  }
+
+  /** This log's part of the reserve. Without it, a full log would free only one segment for each sync. */
   get #reserveBytes(): number {
     return (reserveUsedShare * reserveShare * this.#parts.room.limitBytes) / this.#parts.logs.size;
   }
 
   /** The room that the next sync frees, as far as the reserve can lend it meanwhile. */
   get freeingBytes(): number {
-    const { rewrittenBytes } = this.#compaction;
+    const rewrittenBytes = this.#rewrittenBytes;
     return rewrittenBytes === 0 ? 0 : Math.min(rewrittenBytes, this.#reserveBytes);
   }
 
@@ -181,7 +190,7 @@ export class LogMaintenance {
   compact(bytesMax: number, source: RewriteSource = keepAll, isIdle = false): boolean {
     const isDue = (): boolean => {
       const [{ own }, { usage: measured }, { rewrittenBytes }] = [this.#parts.logs, this.#parts.room, this.#compaction];
-      const usage = { ...measured, bytes: measured.bytes - rewrittenBytes };
+      const usage = { ...measured, bytes: measured.bytes - this.#rewrittenBytes };
       const segmentBytes = this.#parts.segmentBytes(usage);
       const slackBytes = Math.min(segmentBytes, this.#parts.segmentBytesMin);
       // The tombstones in other logs are kept for as long as this one has older records of their sessions.

@@ -274,6 +274,12 @@ export class Segments {
     }
   }
 
+  /** The size of the segments from `first` on and before `end`. */
+  bytesBetween(first: number, end: number): number {
+    const numbers = this.list().filter((number) => number >= first && number < end);
+    return numbers.reduce((sum, number) => sum + this.files.statSync(this.pathOf(number)).size, 0);
+  }
+
   /** Throws when a file cannot be freed. The folder is removed in the background. */
   deleteAll(): void {
     this.freeBelow(Number.POSITIVE_INFINITY);
