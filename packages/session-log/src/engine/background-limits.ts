@@ -18,6 +18,8 @@ export const compactBacklogShare = 1 / 64;
 /** The limits while the log is short of room: for compaction, for takeovers from dead workers, and for reading each other log. */
 export const urgentBytes = 2 * 1024 * 1024;
 export const urgentTurnMs = 8;
+/** Bytes compacted for a write that would otherwise be refused. */
+export const refusalBytes = 2 * urgentBytes;
 /** `readBacklogShare` while the log is short of room. Requests then compact without a time limit, and the readers have to keep up. */
 export const urgentBacklogShare = 2;
 /**

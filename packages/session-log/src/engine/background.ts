@@ -14,6 +14,7 @@ import {
   readBacklogShare,
   readBytes,
   readTurnMs,
+  refusalBytes,
   reportAgainMs,
   tidyEveryMs,
   turnBusyMs,
@@ -100,6 +101,7 @@ export class Background {
         this.#urgently(
           (bytes) => !hasRoom() && (log.maintenance.compact(bytes, source) || this.#freeNow()),
           Number.POSITIVE_INFINITY,
+          refusalBytes,
         );
       if (!hasRoom()) this.#freeNow();
     } catch (error) {
@@ -124,10 +126,10 @@ export class Background {
   }
 
   /** Repeats `step` within the limits for a log that is short of room. True when there is more to do. */
-  #urgently(step: (bytes: number) => boolean, ms = urgentTurnMs): boolean {
+  #urgently(step: (bytes: number) => boolean, ms = urgentTurnMs, bytesMax = urgentBytes): boolean {
     const { now } = this.#options;
     const untilMs = now() + ms;
-    for (let bytes = 0; bytes < urgentBytes && now() < untilMs; bytes += compactSliceBytes)
+    for (let bytes = 0; bytes < bytesMax && now() < untilMs; bytes += compactSliceBytes)
       if (!step(compactSliceBytes)) return false;
     return true;
   }

@@ -6,7 +6,7 @@ import { type CommitInput, emptyInput, type SessionId } from '@limpet/core';
 import { encode, randomRequestId, type SessionHandle, type Verdict } from '@limpet/session';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { nodeFiles } from '../files/log-files.ts';
-import { EngineWorker, ring } from './workers.test-suite.ts';
+import { EngineWorker, ring, view } from './workers.test-suite.ts';
 
 const setting = (name: string, value: unknown): Partial<CommitInput> => ({
   change: { set: new Map([[name, encode(name, value)]]), remove: [] },
@@ -123,7 +123,7 @@ function startCrowded() {
   const ids: SessionId[] = [];
   while (worker.log.sizes.live < 0.7 * bytesMax) ids.push(worker.request(null, 5_000).id);
   const overwrite = (at: number) => worker.request(ids[(at * at * 7_919) % ids.length] ?? null, 5_000);
-  return { worker, overwrite, bytesMax };
+  return { worker, other, overwrite, bytesMax, folder };
 }
 
 test('a crowded log frees many segments with one sync', async () => {
@@ -135,6 +135,22 @@ test('a crowded log frees many segments with one sync', async () => {
   expect(unlink).not.toHaveBeenCalled();
   await worker.log.sync();
   expect(unlink.mock.calls.length).toBeGreaterThan(10);
+});
+
+test('the log of a worker that has ended is freed by many segments with one sync, and leaves room for writes', async () => {
+  const { worker, other, bytesMax, folder } = startCrowded();
+  const id = other.request(null, 5_000).id;
+  worker.engine.stop();
+  const { [ring[0]]: _, ...members } = view.members;
+  other.engine.enter({ ...view, number: 2, ring: [ring[1]], members });
+  const filesOf = () => fs.readdirSync(join(folder, `${ring[0]}.1`)).length;
+  const before = filesOf();
+  // No sync in the background can end within this loop.
+  for (let turns = 0; turns < 100; turns += 1) other.turn();
+  expect([filesOf(), other.log.room.has('change', bytesMax / 20)]).toEqual([before, true]);
+  other.request(id, 5_000);
+  await other.log.sync();
+  expect(before - filesOf()).toBeGreaterThan(10);
 });
 
 test('a crowded log refuses no write that grows nothing, however slow the background sync is, and stays within its limit', () => {
