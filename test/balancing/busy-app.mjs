@@ -54,6 +54,15 @@ app.post('/count', (req, res) => {
   req.session.count = (req.session.count ?? 0) + 1;
   res.json({ count: req.session.count, node: process.env.LIMPET_NODE });
 });
+// As `/count`, but it notes each run in the file `saves`, and first blocks for `ms`, or waits until `file` exists.
+app.all('/slow-count', async (req, res) => {
+  const { name, ms = 0, file = '.' } = req.query;
+  appendFileSync('saves', `${name} ${process.env.LIMPET_NODE}\n`);
+  while (!existsSync(file)) await sleep(10);
+  pause(Number(ms));
+  req.session.count = (req.session.count ?? 0) + 1;
+  res.end();
+});
 app.all('/', (req, res) => {
   let bytes = 0;
   req.on('data', ({ length }) => {
