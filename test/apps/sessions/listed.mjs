@@ -19,4 +19,10 @@ const usersIn = (all) =>
 app.get('/all', (req, res) => req.sessionStore.all(reply(res, usersIn)));
 app.get('/length', (req, res) => req.sessionStore.length(reply(res, Number)));
 app.get('/clear', (req, res) => req.sessionStore.clear(reply(res, () => 'cleared')));
+// As an import from a file does, it makes all its calls in one turn, which takes `ms`.
+app.get('/import', ({ query, sessionStore }, res) => {
+  for (let at = 0; at < query.count; at += 1) sessionStore.set(`imported-${at}`, { cookie: {}, user: 'ann' });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(query.ms));
+  sessionStore.length(reply(res, Number));
+});
 app.listen(process.env.PORT);

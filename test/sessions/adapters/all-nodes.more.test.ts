@@ -27,6 +27,13 @@ test.each(['the session log', 'Redis'])(
   },
 );
 
+test('an adopted store on two nodes takes an import whose turn outlasts the deadline, and counts and clears it', async () => {
+  const cluster = await startCluster({ app, nodes: 2, env: { ADOPTED: '1' }, flags: ['--deadline', '3s'] });
+  const owner = new Client(cluster.url);
+  expect((await owner.get('/import?count=6000&ms=3200')).body).toBe('6000');
+  expect([(await owner.get('/clear')).body, (await owner.get('/length')).body]).toEqual(['cleared', '0']);
+});
+
 test.each([
   ['the store of limpet()', {}],
   ['an adopted store', { ADOPTED: '1' }],

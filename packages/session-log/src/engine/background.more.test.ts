@@ -1,8 +1,8 @@
 import { fstatSync, rmSync } from 'node:fs';
 import { serialize } from 'node:v8';
-import { endedMarginMs, type RequestId, type SessionId, touchGraceMs, type View } from '@limpet/core';
-import type { SessionHandle } from '@limpet/session';
-import { describe, expect, test, vi } from 'vitest';
+import { emptyInput, endedMarginMs, type RequestId, type SessionId, touchGraceMs, type View } from '@limpet/core';
+import { randomRequestId, type SessionHandle } from '@limpet/session';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { keyOfId } from '../files/entries.ts';
 import { type LogFiles, nodeFiles } from '../files/log-files.ts';
 import { SessionLog } from '../files/session-log.ts';
@@ -35,6 +35,35 @@ test('leaves its notes to a slower worker, although no session in its log is in 
     }
     expect(ended).toBe(round);
   }
+});
+
+test('waits beyond the deadline for a member that is still ending sessions', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [asking, searching] = startWorkers();
+  const [sessions, value] = [500, serialize('ann')];
+  const change = { set: new Map([['value', value]]), remove: [] };
+  for (const session of searching.fillCache(sessions)) {
+    const request = randomRequestId();
+    const handle = searching.engine.open(session.id, request) as SessionHandle;
+    searching.engine.commit(handle, request, { ...emptyInput, change });
+    searching.engine.close(session.id, request);
+  }
+  const ending = asking.engine.endAll('value', value);
+  // The search takes five deadlines.
+  const [{ survey }, stepMs] = [searching.engine, lifetimes.deadlineMs / 100];
+  const { record } = survey;
+  vi.spyOn(survey, 'record').mockImplementation((id) => {
+    searching.nowMs += stepMs;
+    asking.turn(stepMs);
+    vi.advanceTimersByTime(stepMs);
+    return record(id);
+  });
+  const settled = vi.fn();
+  ending.then(settled, settled);
+  for (searching.turn(); settled.mock.calls.length === 0; asking.turn()) await new Promise(setImmediate);
+  expect(settled).toHaveBeenCalledWith(sessions);
+  expect(survey.record).toHaveBeenCalledTimes(sessions);
 });
 
 test('reads little more than its amount of a long backlog in one turn', () => {

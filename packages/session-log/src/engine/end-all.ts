@@ -33,6 +33,10 @@ export interface EndAllOptions {
 const againMs = 20;
 /** In a synced log each end waits for the disk, and so many share one sync. */
 const endsAtOnce = 5_000;
+/** A result with this sequence number, which no question has, says that its member is still searching. */
+const searchingSequence = 0;
+/** A member says so after each such share of the deadline. */
+const searchingShare = 1 / 4;
 const incomplete: EndAllResult = { sessions: 0, isWhole: false };
 
 /**
@@ -45,6 +49,8 @@ export class EndAll {
   readonly #asked = new Map<string, (ended: EndAllResult) => void>();
   /** For each search under way: the sessions that got a new id meanwhile, and may be in a part of the index that it has passed. */
   readonly #renewed = new Set<SessionId[]>();
+  /** When each member has last said that it is still searching, by address. */
+  readonly #searchingAtMs = new Map<string, number>();
   #sequence = 0;
 
   constructor(options: EndAllOptions) {
@@ -58,6 +64,7 @@ export class EndAll {
   /** The view has changed. */
   entered(): void {
     for (const reply of this.#asked.values()) reply(incomplete);
+    this.#searchingAtMs.clear();
   }
 
   renewed(id: SessionId): void {
@@ -65,15 +72,26 @@ export class EndAll {
   }
 
   receive({ log, note }: ReceivedNote): void {
-    const { address, ownership, send } = this.#options;
-    if (note.kind === 'ended-all' && note.to === address) this.#asked.get(`${note.sequence} ${log}`)?.(note);
+    const { address, ownership, send, now, deadlineMs } = this.#options;
+    if (note.kind === 'ended-all' && note.to === address) {
+      if (note.sequence === searchingSequence) this.#searchingAtMs.set(log, now());
+      else this.#asked.get(`${note.sequence} ${log}`)?.(note);
+    }
     if (note.kind !== 'end-all' || !ownership.isMember) return;
-    void this.#endHere(note).then((ended) => send({ kind: 'ended-all', to: log, sequence: note.sequence, ...ended }));
+    const reply = (sequence: number, ended: EndAllResult): void =>
+      send({ kind: 'ended-all', to: log, sequence, ...ended });
+    let toldAtMs = now();
+    const onProgress = (): void => {
+      if (now() - toldAtMs < searchingShare * deadlineMs) return;
+      toldAtMs = now();
+      reply(searchingSequence, incomplete);
+    };
+    void this.#endHere(note, onProgress).then((ended) => reply(note.sequence, ended));
   }
 
   /**
    * Resolves with the number of ended sessions, once every match that was acknowledged before the call has ended. Rejects with
-   * LIMPET_DEADLINE when that takes too long; some may have ended then, and the call may be repeated.
+   * LIMPET_DEADLINE when a member is silent for too long; some may have ended then, and the call may be repeated.
    */
   async everywhere(attribute: string, value: Encoded): Promise<number> {
     const { ownership, deadlineMs, now, send } = this.#options;
@@ -106,12 +124,18 @@ export class EndAll {
         this.#asked.delete(name);
         resolve(ended);
       };
-      const timer = setTimeout(() => reply(incomplete), Math.max(0, untilMs - this.#options.now()));
+      const { now, deadlineMs } = this.#options;
+      const onDue = (): void => {
+        const leftMs = (this.#searchingAtMs.get(address) ?? Number.NEGATIVE_INFINITY) + deadlineMs - now();
+        if (leftMs > 0) timer = setTimeout(onDue, leftMs);
+        else reply(incomplete);
+      };
+      let timer = setTimeout(onDue, Math.max(0, untilMs - now()));
       this.#asked.set(name, reply);
     });
   }
 
-  async #endHere({ view, attribute, value }: EndAllRequest): Promise<EndAllResult> {
+  async #endHere({ view, attribute, value }: EndAllRequest, onProgress = (): void => {}): Promise<EndAllResult> {
     if (!this.#knowsAllIn(view)) return incomplete;
     const { survey, log } = this.#options;
     const matches = matcherOf(value);
@@ -129,6 +153,7 @@ export class EndAll {
       }
     };
     const endIfMatch = (id: SessionId): Promise<unknown> | undefined => {
+      onProgress();
       const own = hasFailed ? undefined : survey.record(id)?.attributes.get(attribute);
       if (own === undefined || !matches(own)) return undefined;
       return ending.push(end(id)) < endsAtOnce ? undefined : untilEnded();
