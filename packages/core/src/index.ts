@@ -43,6 +43,7 @@ export * from './protocol/headers.ts';
 export * from './protocol/listener-settings.ts';
 export * from './protocol/messages.ts';
 export * from './protocol/release.ts';
+export * from './protocol/shown-status.ts';
 export * from './protocol/store.ts';
 export * from './protocol/verdicts.ts';
 export * from './protocol/welcome.ts';
