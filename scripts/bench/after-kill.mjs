@@ -122,7 +122,7 @@ async function watchCpu(pids) {
 async function profile(groups) {
   const read = () => Object.values(groups).map((pids) => pids.reduce((sum, pid) => sum + cpuOf(pid), 0) / 1_000);
   const steps = [];
-  for (let before = read(); steps.length < profiledSteps; ) {
+  for (let before = read(); steps.length < profiledSteps;) {
     const fromMs = performance.now();
     await sleep(stepMs);
     const after = read();

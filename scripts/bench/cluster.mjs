@@ -119,7 +119,7 @@ export async function steadyLoad(url, users, rate, ended, agent) {
   };
   const running = new Set();
   const began = performance.now();
-  for (let at = 0; !ended(); ) {
+  for (let at = 0; !ended();) {
     const due = began + (at * 1_000) / rate;
     if (performance.now() < due) {
       await sleep(1);

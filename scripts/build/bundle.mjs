@@ -79,7 +79,7 @@ const common = {
   absWorkingDir: root,
   bundle: true,
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   sourcemap: 'linked',
   legalComments: 'none',
   plugins: [httpWithoutUndici, undiciClientsOnly, registry],

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, relative, resolve } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import type { JsonTestResults } from 'vitest/reporters';
+import type { JsonTestResults } from 'vitest/node';
 import { ciParts, otherParts, type Part } from './parts.ts';
 import { findMissing, findNode, installPrograms } from './programs.ts';
 

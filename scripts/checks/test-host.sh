@@ -3,8 +3,8 @@
 #
 #   test-host.sh probe         says why this machine cannot boot one, and then exits with 1
 #   test-host.sh image FILE [SUITE]   builds the tar file that hosts are made from, from this machine's Debian source.
-#                              It has this machine's Debian. With a SUITE, such as trixie, it has that one, and its Node and npm.
-#   test-host.sh create DIR FILE   unpacks it to DIR/root, and adds this machine's Node and npm if it has none
+#                              It has this machine's Debian, or that of a SUITE, such as trixie.
+#   test-host.sh create DIR FILE   unpacks it to DIR/root, and adds this machine's Node and npm
 #   test-host.sh boot DIR      runs the host until it is powered off or standard input ends; a reboot boots it again
 #   test-host.sh run DIR SCRIPT    runs a line for bash in it, as root
 set -euo pipefail
@@ -49,10 +49,10 @@ image() {
   # What the manual installs is only downloaded, so that its own commands install it.
   DEBIAN_FRONTEND=noninteractive "${apart[@]}" chroot "$root" sh -ec '
     mount -t proc -o ro proc /proc
-    apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo $1
+    apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo libatomic1
     apt-get clean
     echo "APT::Install-Recommends false; Acquire::Retries 0;" >/etc/apt/apt.conf.d/tests
-    apt-get install -y --download-only caddy cron git gunicorn haproxy nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3' - "${suite:+nodejs npm}"
+    apt-get install -y --download-only caddy cron git gunicorn haproxy nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3'
   rm "$root/usr/sbin/policy-rc.d"
   : >"$root/etc/resolv.conf"
   echo host >"$root/etc/hostname"
@@ -71,7 +71,6 @@ create() {
   local root=$1/root
   mkdir -p "$root/usr/lib/node_modules"
   tar -C "$root" --numeric-owner -xf "$2"
-  [ ! -e "$root/usr/bin/node" ] || return 0
   cp "$(node -p process.execPath)" "$root/usr/bin/node"
   cp -aL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$root/usr/lib/node_modules/npm"
   for name in npm npx; do ln -s "../lib/node_modules/npm/bin/$name-cli.js" "$root/usr/bin/$name"; done

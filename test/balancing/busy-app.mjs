@@ -41,7 +41,7 @@ app.post('/die', ({ query }) => {
 });
 app.use(session({ secret: 'busy', resave: false, saveUninitialized: true }));
 app.get('/page', (req, res) => {
-  for (const endsAt = performance.now() + Number(req.query.ms); performance.now() < endsAt; );
+  for (const endsAt = performance.now() + Number(req.query.ms); performance.now() < endsAt;);
   pages += 1;
   res.send('page'.repeat(100));
 });

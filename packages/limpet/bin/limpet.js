@@ -1,8 +1,9 @@
 #!/usr/bin/env node
 // This file uses old syntax so that an old Node prints the version message instead of a syntax error.
-const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 20 || (major === 20 && minor < 19) || major === 21 || (major === 22 && minor < 3)) {
-  console.error(`limpet: needs node 22.3 or later, or node 20 from 20.19 on; this is ${process.versions.node}`);
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error(
+    `limpet: needs Node 26 or later, and this is ${process.versions.node}. Install Node 26, and run the command again.`,
+  );
   process.exit(2);
 }
 const { main } = await import('../bundle/cli.js').catch((error) => {

@@ -12,7 +12,7 @@ const store = process.env.SESSIONS === 'redis' ? await openRedis() : undefined;
 const app = express();
 app.use(session({ secret: 'bench', resave: false, saveUninitialized: true, name: 'JSESSIONID', store }));
 app.all('/page', ({ query }, res) => {
-  for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt; );
+  for (const endsAt = performance.now() + Number(query.cpu); performance.now() < endsAt;);
   res.send('page');
 });
 app.all('/', (req, res) => req.resume().on('end', () => res.send('ok')));

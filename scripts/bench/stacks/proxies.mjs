@@ -76,7 +76,10 @@ const nginxConfiguration = (port, backends, tls, { keepAlive = true, perServer =
   const upstreams = `upstream nodes { ${servers} ${kept} }`;
   const file = nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
   // nginx before 1.23.4 offers no TLS 1.3 by itself.
-  const whole = file.replace('location / {', (pages) => `ssl_protocols TLSv1.3; client_max_body_size 0; ${webSocketLocation} ${pages}`);
+  const whole = file.replace(
+    'location / {',
+    (pages) => `ssl_protocols TLSv1.3; client_max_body_size 0; ${webSocketLocation} ${pages}`,
+  );
   return isSite ? asSiteServer(whole) : whole;
 };
 

@@ -88,7 +88,7 @@ export class UserPool {
   }
 
   async #live(user, firstAt) {
-    for (let due = firstAt; !this.#isOver; ) {
+    for (let due = firstAt; !this.#isOver;) {
       await sleep(Math.max(0, due - performance.now()));
       await user.click(this.count);
       due += this.#everyMs * Math.max(1, Math.ceil((performance.now() - due) / this.#everyMs));

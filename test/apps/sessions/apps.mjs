@@ -1,7 +1,7 @@
 // The apps of this folder side by side, each under its own name in the header X-App.
 import fastifySession from '@fastify/session';
 import { getRequestListener } from '@hono/node-server';
-import laterFastifySession from 'fastify-session-11.2';
+import earlierFastifySession from 'fastify-session-11.1';
 import { app as expressSession } from './express-session.mjs';
 import { app as fastify } from './fastify.mjs';
 import { makeApp as withFastifySession } from './fastify-session.mjs';
@@ -19,7 +19,7 @@ export const apps = {
   'express-session': expressSession,
   fastify: (req, res) => fastify.routing(req, res),
   'fastify-session': await withFastifySession(fastifySession),
-  'fastify-session-11.2': await withFastifySession(laterFastifySession),
+  'fastify-session-11.1': await withFastifySession(earlierFastifySession),
   hono: getRequestListener(hono.fetch),
   koa: koa.callback(),
   'nest-express': onExpress.getHttpAdapter().getInstance(),

@@ -122,7 +122,7 @@ for (const [kind, Store] of Object.entries({ express: session.MemoryStore, lru: 
 }
 
 const fastify = require('fastify')();
-const fastifyStores = Object.entries({ fastify: '@fastify/session', 'fastify-11.2': 'fastify-session-11.2' }).flatMap(
+const fastifyStores = Object.entries({ fastify: 'fastify-session-11.1', 'fastify-11.2': '@fastify/session' }).flatMap(
   ([kind, from]) =>
     Object.entries({ sparing, eager }).map(([variant, options]) => [`${kind}-${variant}`, require(from), options]),
 );

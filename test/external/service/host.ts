@@ -11,7 +11,6 @@ import { hostScript, imageOf, runOnMachine, shopManifest } from './prepare.ts';
 
 const commandMs = 10 * 60_000;
 
-/** Debian 13. Its host has Debian's own Node, which cannot change its user. */
 export const debian13 = 'trixie';
 
 interface HostLoad {
@@ -25,15 +24,11 @@ export class TestHost {
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-host-'));
   #powerOff: () => Promise<unknown> = async () => {};
 
-  /** Without a `suite`, the host has this machine's Debian and Node. */
+  /** The host has this machine's Node, and without a `suite` also its Debian. */
   async boot(suite = process.env.LIMPET_HOST_SUITE ?? '', files = inject('hostFiles')): Promise<void> {
     const folder = this.#folder;
     await runOnMachine('"$1" create . "$2"', folder, hostScript, await imageOf(suite));
     await runOnMachine('cp -r "$1/." root', folder, files);
-    // Debian's npm can take tarballs from that cache, but not the lists of versions. It still runs `npx`, and the builds of a push.
-    const addNpm =
-      'cp -aL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$1/npm" && ln -s ../npm/bin/npm-cli.js "$1/bin/npm"';
-    if (suite !== '') await runOnMachine(addNpm, folder, this.pathOf('/usr/local'));
 
     const child = spawn(hostScript, ['boot', folder], { stdio: ['pipe', 'ignore', 'inherit'] });
     const ended = once(child, 'exit');

@@ -13,7 +13,7 @@ export const hostScript = join(repositoryRoot, 'scripts/checks/test-host.sh');
 export const version: string = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version;
 export const tarballName = `limpet-${version}.tgz`;
 /** What shop.mjs and chat.mjs need besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
-export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^17.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
+export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^18.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
 /** What queue.mjs needs. */
 export const queuePackages = 'bullmq@6 ioredis@6';
 /** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
@@ -35,6 +35,7 @@ const earlierReleases = {
   '0.10.0': 'f2c3ccb0',
   '1.0.0': '0869cfcc',
   '2.0.0': '83693867',
+  '3.0.0': 'fa1bc10e',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */
@@ -73,7 +74,7 @@ const buildRelease = (folder: string, commit: string): Promise<string> =>
 export async function writeFiles(folder: string): Promise<string> {
   const files = join(folder, 'files');
   const srv = join(files, 'srv');
-  for (const path of ['srv/shop', 'etc', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });
+  for (const path of ['srv/shop', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });
   for (const [name, commit] of Object.entries(earlierReleases))
     cpSync(await buildRelease(folder, commit), join(srv, `${name}.tgz`));
   writeFileSync(join(srv, 'shop/app.mjs'), readmeApp);
@@ -92,9 +93,10 @@ export async function writeFiles(folder: string): Promise<string> {
     queuePackages,
   );
   const registry = await runOnMachine('npm config get registry', folder);
-  // Debian's npm reads the second file.
-  for (const file of ['usr/etc/npmrc', 'etc/npmrc'])
-    writeFileSync(join(files, file), `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
+  writeFileSync(
+    join(files, 'usr/etc/npmrc'),
+    `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`,
+  );
   return files;
 }
 

@@ -47,7 +47,7 @@ const overHttp2 =
 
 /** Sends frames in several pieces, cut anywhere. */
 async function sendInPieces(line: Line, bytes: Buffer, rng: Rng): Promise<void> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const next = at + 1 + rng.int(bytes.length);
     line.send(bytes.subarray(at, next));
     at = next;

@@ -66,7 +66,7 @@ function drawFramed(rng: Rng): string {
   const body = drawBody(rng);
   if (rng.chance(0.5)) return `Content-Length: ${rng.chance(0.2) ? '00' : ''}${body.length}\r\n\r\n${body}`;
   let chunked = '';
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const size = 1 + rng.int(body.length - at);
     const hex = size.toString(16);
     chunked += `${rng.chance(0.2) ? `0${hex.toUpperCase()}` : hex}${rng.pick(extensions)}\r\n${body.slice(at, at + size)}\r\n`;

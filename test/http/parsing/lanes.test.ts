@@ -119,7 +119,7 @@ test('holds the worker back while the client does not read its response', async 
   await until(() => rig.upstream.requests.length === 1);
   const [connection] = rig.upstream.connections;
   // It stands still with much of the answer still there.
-  for (let [still, left] = [0, 0]; still < 20; ) {
+  for (let [still, left] = [0, 0]; still < 20;) {
     await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
     const now = connection?.socket.writableLength ?? 0;
     still = now === left ? still + 1 : 0;

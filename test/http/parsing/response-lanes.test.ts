@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { idOf } from '../rig/recording-upstream.ts';
 import { Rig, until } from '../rig/rig.ts';
@@ -46,7 +46,7 @@ async function relay(rig: Rig, { method, status, before, after, body }: Drawn): 
 }
 
 test('both lanes give the client the same bytes for a response, and keep those of its headers', async () => {
-  const agree = fc.asyncProperty(responses, async (drawn) => {
+  const agree = fc.property(responses, async (drawn) => {
     const [fast = '', careful] = await Promise.all(rigs.map((rig) => relay(rig, drawn)));
     expect(careful).toBe(fast);
     for (const sent of [...drawn.before, ...drawn.after].filter((one) => !one.startsWith('Trailer')))

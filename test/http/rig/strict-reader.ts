@@ -74,7 +74,7 @@ function readLine(text: string, from: number): Reading<string> {
 
 function readFields(text: string, from: number): Reading<readonly Field[]> {
   const fields: Field[] = [];
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const line = readLine(text, at);
     if (line.kind !== 'read') return line;
     at = line.end;
@@ -95,7 +95,7 @@ const neverTrailing = new Set(['content-length', 'transfer-encoding']);
 
 function readChunks(text: string, from: number): Reading<ReadBody> {
   let body = '';
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const line = readLine(text, at);
     if (line.kind !== 'read') return line;
     const size = chunkLine.exec(line.message)?.[1];
@@ -180,7 +180,7 @@ export function readRequests(text: string): {
   rest: 'end' | 'incomplete' | 'invalid' | 'last';
 } {
   const requests: ReadRequest[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const reading = readRequest(text, at);
     if (reading.kind !== 'read') {
       const isOver = reading.kind === 'incomplete' && /^[\r\n]*$/.test(text.slice(at));
@@ -228,7 +228,7 @@ export function readResponses(
 ): { finals: ReadResponse[]; interims: ReadResponse[]; rest: 'end' | 'incomplete' | 'invalid' } {
   const finals: ReadResponse[] = [];
   const interims: ReadResponse[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const reading = readResponse(text, at, methods[finals.length] ?? 'GET', isClosed);
     if (reading.kind !== 'read') return { finals, interims, rest: reading.kind };
     (reading.message.status < 200 ? interims : finals).push(reading.message);

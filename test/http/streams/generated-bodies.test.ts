@@ -9,7 +9,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
 import type { Welcome } from '@limpet/config';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { type ByteSink, lender } from '../../../packages/balancer/src/connection/lent-buffers.ts';
 import { ResponseReader } from '../../../packages/balancer/src/upstream/response-reader.ts';
@@ -167,7 +167,7 @@ async function findFault(open: Open, plan: Plan): Promise<string | null> {
 async function findFaults(open: Open): Promise<string[]> {
   const faults: string[] = [];
   for (let wave = 0; wave < waves; wave += 1) {
-    const drawn = fc.sample(plans, { seed: 1_000 * seed + wave, numRuns: clientsAtOnce, unbiased: true });
+    const drawn = await fc.sample(fc.noBias(plans), { seed: 1_000 * seed + wave, numRuns: clientsAtOnce });
     const found = await Promise.all(drawn.map((plan) => findFault(open, plan)));
     faults.push(...found.flatMap((fault, at) => (fault === null ? [] : `${fault}: ${JSON.stringify(drawn[at])}`)));
   }

@@ -3,7 +3,7 @@ import { copyFileSync, readdirSync, readFileSync, readlinkSync, writeFileSync } 
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { attempt } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchOnce } from '../../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../../support/cluster.ts';
@@ -63,7 +63,7 @@ async function upload(one: typeof uploads extends fc.Arbitrary<infer Upload> ? U
 describe('the relay of --as-is, behind a worker', () => {
   test.skipIf(process.platform !== 'linux')('keeps no connection to the command, however both bodies end', async () => {
     const { nodes } = await cluster.status();
-    for (const batch of fc.sample(fc.array(uploads, { minLength: 40, maxLength: 40 }), 4))
+    for (const batch of await fc.sample(fc.array(uploads, { minLength: 40, maxLength: 40 }), { numRuns: 4 }))
       await Promise.all(batch.map(upload));
     await waitUntil(async () => (await countRelaySockets()) === 0, { what: "the end of the relays' connections" });
     expect((await cluster.status()).nodes.map(({ pid }) => pid)).toEqual(nodes.map(({ pid }) => pid));

@@ -70,9 +70,7 @@ export const routesOf = ({ kinds }: Pick<Story, 'kinds'>, { failsFor }: Build): 
 });
 
 export type SiteCommand =
-  | DeployChapter
-  | CanaryChapter
-  | { readonly kind: 'rollback' | 'recall'; readonly version: string };
+  DeployChapter | CanaryChapter | { readonly kind: 'rollback' | 'recall'; readonly version: string };
 
 export interface SiteResponse {
   readonly status: number;

@@ -7,7 +7,7 @@ import {
   SymbolFlags,
   type Type,
   type Symbol as TypeSymbol,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(`../../../${file}`, import.meta.url));
 
@@ -22,7 +22,7 @@ export class DeclaredTypes {
 
   constructor() {
     const [project] = this.#api
-      .updateSnapshot({ openProjects: [pathOf('test/repository/surface/tsconfig.json')] })
+      .createSnapshot({ openProjects: [pathOf('test/repository/surface/tsconfig.json')] })
       .getProjects();
     if (project === undefined) throw new Error('test/repository/surface/tsconfig.json cannot be opened');
     this.#checker = project.checker;

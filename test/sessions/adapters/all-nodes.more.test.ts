@@ -13,7 +13,7 @@ test.each(['the session log', 'Redis'])(
     const store = kind === 'Redis' ? urlOf(await forTest(startRedis())) : 'buddy';
     const cluster = await startCluster({ app, nodes: 2, flags: ['--store', store, '--adopt-sessions', 'off'] });
     const users: Client[] = [];
-    for (const nodes = new Set<string>(); nodes.size < 2; ) {
+    for (const nodes = new Set<string>(); nodes.size < 2;) {
       const user = new Client(cluster.url);
       nodes.add((await user.get(`/in?user=u${users.length}`)).body);
       users.push(user);

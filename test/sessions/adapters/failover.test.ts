@@ -44,7 +44,7 @@ const apps = [
   'express-session',
   'fastify',
   'fastify-session',
-  'fastify-session-11.2',
+  'fastify-session-11.1',
   'hono',
   'koa',
   'nest-express',

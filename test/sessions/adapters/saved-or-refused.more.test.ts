@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startRedis, type TestServer } from '../../../packages/session/testing/server.ts';
 import { Client } from '../../support/client.ts';
@@ -59,7 +59,7 @@ describe.each([
   test.each(adapters)('is saved, or its response is refused: %s', async (adapter) => {
     const outcomes = new Set<boolean>();
     const ways = fc.constantFrom('assign', 'in place', 'save', 'stream');
-    const property = fc.asyncProperty(ways, recipe, fc.boolean(), async (how, value, isNew) => {
+    const property = fc.property(ways, recipe, fc.boolean(), async (how, value, isNew) => {
       const { status, body, next } = await change(adapter, how, value, isNew && how !== 'in place');
       outcomes.add(status === 200);
       if (status !== 200) expect(status).toBeGreaterThanOrEqual(500);

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { io, type Socket } from 'socket.io-client';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../support/cluster.ts';
@@ -59,7 +59,7 @@ describe("Limpet's adapter for socket.io", () => {
     ['without', {}],
     ['with', { RECOVERY: '1' }],
   ])('gives on three nodes what the default adapter gives in one process, %s recovery', async (_, env) => {
-    const steps = fc.sample(step, 300);
+    const steps = await fc.sample(step, { numRuns: 300 });
     const play = async (url: string, nodes: readonly (string | undefined)[]) => {
       const { clients, staff } = await connectAll(url, nodes);
       const results: unknown[] = [];

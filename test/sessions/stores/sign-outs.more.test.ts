@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { idleTimeoutAttribute, type SessionId } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { decode } from '../../../packages/session/src/codec/codec.ts';
 import { nextRequest } from '../../../packages/session/src/engine/engine-compliance.test-suite.ts';
@@ -95,7 +95,7 @@ async function runModel(seed: number, options: Partial<RepositoryEngineOptions> 
 
   let nextUser = 0;
   const users = [nextUser++, nextUser++, nextUser++];
-  for (const { kind, machine: at, pick } of fc.sample(step, { seed, numRuns: 400, unbiased: true })) {
+  for (const { kind, machine: at, pick } of await fc.sample(fc.noBias(step), { seed, numRuns: 400 })) {
     const [node, link] = [nodes[at] as RepositoryEngine, links[at]];
     const recent = sessions.slice(-6);
     const session = recent[pick % recent.length];
@@ -283,7 +283,7 @@ class SiteModel {
   }
 
   async act(...machines: readonly AccountMachine[]): Promise<void> {
-    for (const { kind, machine, pick } of fc.sample(userStep, { seed: this.#seed++, numRuns: 25, unbiased: true })) {
+    for (const { kind, machine, pick } of await fc.sample(fc.noBias(userStep), { seed: this.#seed++, numRuns: 25 })) {
       const at = machines[machine % machines.length] as AccountMachine;
       const living = this.#devices.filter(({ isEnded }) => !isEnded);
       const one = living[pick % living.length];

@@ -6,8 +6,7 @@ import type { Build, OperationsWorld } from './world.ts';
 
 /** What the supervisor learns of a worker. */
 export type WorkerReport =
-  | { readonly kind: 'connected' | 'ready' | 'closed' | 'dead' }
-  | { readonly kind: 'done'; readonly view: ViewNumber };
+  { readonly kind: 'connected' | 'ready' | 'closed' | 'dead' } | { readonly kind: 'done'; readonly view: ViewNumber };
 
 /** A worker that stands by serves again after this time, because its supervisor may have died. */
 const holdMs = 2_000;

@@ -71,7 +71,7 @@ const exceptionsOf = (count: number, nodes: number): PlacementRules => ({
 function timeOf(run: (at: number) => unknown): number {
   let calls = 1;
   let least = Number.POSITIVE_INFINITY;
-  for (let round = 0; round < 8; ) {
+  for (let round = 0; round < 8;) {
     const before = process.cpuUsage();
     for (let at = 0; at < calls; at++) run(at);
     const { user, system } = process.cpuUsage(before);

@@ -97,7 +97,7 @@ function advance({ high, low }: Sip64): Sip64 {
 export function jumpHash(hash: Sip64, buckets: number): number {
   let key = hash;
   let bucket = -1;
-  for (let next = 0; next < buckets; ) {
+  for (let next = 0; next < buckets;) {
     bucket = next;
     key = advance(key);
     next = Math.floor((bucket + 1) * (0x80000000 / ((key.high >>> 1) + 1)));

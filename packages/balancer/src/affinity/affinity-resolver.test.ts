@@ -1,5 +1,5 @@
 import type { Stickiness, UpstreamCandidate } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type App, addressOf, Browser, hours, Site, seconds } from './site.test-suite.ts';
 
@@ -45,8 +45,8 @@ const ways: readonly (readonly [string, readonly Stickiness[], App])[] = [
 ];
 
 describe.each(ways)('pins by %s', (_, stickiness, app) => {
-  test('sends no user to an upstream that refuses them, nor away from one that accepts them', () => {
-    fc.assert(
+  test('sends no user to an upstream that refuses them, nor away from one that accepts them', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const site = new Site(stickiness, { app });
         site.addBalancer();

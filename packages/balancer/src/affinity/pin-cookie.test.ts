@@ -1,5 +1,5 @@
 import type { Stickiness } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { formatPinCookie, parsePinCookie, pinCookieCharacters, pinCookieKey, tagOf } from './pin-cookie.ts';
 import { Browser, hours, keys, Site } from './site.test-suite.ts';
@@ -17,8 +17,8 @@ const cookies = fc.record({
 });
 
 describe('pin cookie', () => {
-  test('reads any upstream, time and nonce as they were written', () => {
-    fc.assert(
+  test('reads any upstream, time and nonce as they were written', async () => {
+    await fc.assert(
       fc.property(cookies, (cookie) => {
         const text = formatPinCookie(cookie, key);
         expect(text).toMatch(/^[\w-]{36}$/);
@@ -29,8 +29,8 @@ describe('pin cookie', () => {
     );
   });
 
-  test('rejects a cookie with one character changed', () => {
-    fc.assert(
+  test('rejects a cookie with one character changed', async () => {
+    await fc.assert(
       fc.property(cookies, fc.nat(pinCookieCharacters - 1), fc.constantFrom(...'AQgw09-_'), (cookie, at, character) => {
         const text = formatPinCookie(cookie, key);
         const changed = text.slice(0, at) + character + text.slice(at + 1);
@@ -39,8 +39,8 @@ describe('pin cookie', () => {
     );
   });
 
-  test('rejects any other text without throwing', () => {
-    fc.assert(
+  test('rejects any other text without throwing', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 80, unit: 'binary-ascii' }), (text) => parsePinCookie(text, [key]) === null),
     );
   });

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { HeaderLines } from '../http/header-lines.ts';
@@ -81,7 +81,7 @@ const codings = fc.constantFrom('gzip, br', 'gzip', 'br', 'identity');
 
 test('every body, in any pieces, decodes to the same bytes, and to all that is written so far', async () => {
   const seen = new Set<string>();
-  const property = fc.asyncProperty(turns, codings, fc.boolean(), async (batches, accepted, hasLength) => {
+  const property = fc.property(turns, codings, fc.boolean(), async (batches, accepted, hasLength) => {
     const body = Buffer.concat(batches.flat());
     const [down, client] = relay(accepted, hasLength ? body.length : null);
     for (const [at, batch] of batches.entries()) {
@@ -105,7 +105,7 @@ test('every body, in any pieces, decodes to the same bytes, and to all that is w
 });
 
 test('a body that is cut anywhere arrives that far, and its coding stays incomplete', async () => {
-  const property = fc.asyncProperty(turns, async (batches) => {
+  const property = fc.property(turns, async (batches) => {
     const [down, client] = relay('gzip, br');
     for (const [at, batch] of batches.entries()) {
       if (at > 0) await turn();
@@ -265,44 +265,37 @@ describe('a file that the app sends again and again', () => {
       .map((all) => Buffer.concat([text, ...all]));
     const places = fc.option(fc.oneof(fc.constantFrom(0, -1), fc.nat(1_000_000)), { freq: 2 });
     const steps = fc.array(fc.tuple(sizes, fc.boolean(), fc.boolean()), { minLength: 1 });
-    const property = fc.asyncProperty(
-      files,
-      places,
-      places,
-      steps,
-      codings,
-      async (file, differs, cuts, plan, accepted) => {
-        const site = new Site();
-        await site.teach(file);
-        const placeOf = (place: number): number => (place + file.length) % file.length;
-        const whole = differs === null ? file : changed(file, placeOf(differs));
-        const body = cuts === null ? whole : whole.subarray(0, placeOf(cuts));
-        const { down, client } = site.begin(file.length, { accepted });
-        const reader = setInterval(() => client.listener?.drained?.(), 1);
-        for (let at = 0, step = 0; at < body.length; step += 1) {
-          const [size = 0, pauses, hasRoom = true] = plan[step % plan.length] ?? [];
-          client.hasRoom = hasRoom;
-          const next = at + Math.max(size, step * step);
-          await writeAndWait(down, body.subarray(at, next));
-          if (pauses) await turn();
-          at = next;
-        }
-        if (cuts === null) await end(down);
-        else down.cut();
-        await settle();
-        clearInterval(reader);
-        const [coding, length] = [client.lines.first('content-encoding'), client.lines.first('content-length')];
-        const received = client.decode(cuts !== null);
-        expect(client.ends).toEqual([cuts === null ? 'end' : 'cut']);
-        expect(received.equals(cuts === null ? body : body.subarray(0, received.length))).toBe(true);
-        expect([undefined, ...accepted.split(', ')]).toContain(coding);
-        if (cuts !== null) expect([undefined, String(file.length)]).toContain(length);
-        else expect([undefined, String(client.bytes)]).toContain(length);
-        if (cuts === null && differs === null && accepted.includes('br'))
-          expect([coding, length]).toEqual(['br', String(client.bytes)]);
-        if (accepted.includes('br')) seen.add(`${differs === null ? 'equal' : 'other'} ${client.ends}`);
-      },
-    );
+    const property = fc.property(files, places, places, steps, codings, async (file, differs, cuts, plan, accepted) => {
+      const site = new Site();
+      await site.teach(file);
+      const placeOf = (place: number): number => (place + file.length) % file.length;
+      const whole = differs === null ? file : changed(file, placeOf(differs));
+      const body = cuts === null ? whole : whole.subarray(0, placeOf(cuts));
+      const { down, client } = site.begin(file.length, { accepted });
+      const reader = setInterval(() => client.listener?.drained?.(), 1);
+      for (let at = 0, step = 0; at < body.length; step += 1) {
+        const [size = 0, pauses, hasRoom = true] = plan[step % plan.length] ?? [];
+        client.hasRoom = hasRoom;
+        const next = at + Math.max(size, step * step);
+        await writeAndWait(down, body.subarray(at, next));
+        if (pauses) await turn();
+        at = next;
+      }
+      if (cuts === null) await end(down);
+      else down.cut();
+      await settle();
+      clearInterval(reader);
+      const [coding, length] = [client.lines.first('content-encoding'), client.lines.first('content-length')];
+      const received = client.decode(cuts !== null);
+      expect(client.ends).toEqual([cuts === null ? 'end' : 'cut']);
+      expect(received.equals(cuts === null ? body : body.subarray(0, received.length))).toBe(true);
+      expect([undefined, ...accepted.split(', ')]).toContain(coding);
+      if (cuts !== null) expect([undefined, String(file.length)]).toContain(length);
+      else expect([undefined, String(client.bytes)]).toContain(length);
+      if (cuts === null && differs === null && accepted.includes('br'))
+        expect([coding, length]).toEqual(['br', String(client.bytes)]);
+      if (accepted.includes('br')) seen.add(`${differs === null ? 'equal' : 'other'} ${client.ends}`);
+    });
     await fc.assert(property, { numRuns: 250 });
     expect([...seen].sort()).toEqual(['equal cut', 'equal end', 'other cut', 'other end']);
   });

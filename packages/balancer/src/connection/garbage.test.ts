@@ -1,9 +1,9 @@
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { countGarbage } from './garbage.ts';
 
 test('makes this Node collect the young generation, and not the whole heap', async () => {
-  const spans: { readonly startTime: number; readonly detail: NodeGCPerformanceDetail }[] = [];
+  const spans: { readonly startTime: number; readonly detail: { readonly kind: number } }[] = [];
   const observer = new PerformanceObserver((list) => spans.push(...(list.getEntries() as unknown as typeof spans)));
   observer.observe({ entryTypes: ['gc'] });
   onTestFinished(() => observer.disconnect());

@@ -24,7 +24,7 @@ test('asks to wait for a client that does not read, and delivers every byte once
   const { client, socket } = await connectPair();
   const writer = new SocketWriter(socket);
   const messages: string[] = [];
-  for (let refusals = 0; refusals < 3; ) {
+  for (let refusals = 0; refusals < 3;) {
     const message = `${messages.length} `.repeat(9_001);
     messages.push(message);
     if (!send(writer, message)) refusals += 1;

@@ -184,7 +184,7 @@ export function formatLines(list: readonly string[]): string {
 /** Names and values of checked lines, each of which ends with CRLF. */
 export function splitLines(text: string): string[] {
   const list: string[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const colon = text.indexOf(':', at);
     const end = text.indexOf('\r', colon);
     assert(colon !== -1 && end !== -1, 'header lines are checked before they are split');
@@ -200,29 +200,11 @@ export function splitLines(text: string): string[] {
  * only from a trusted proxy.
  */
 export type RequestRole =
-  | 'pass'
-  | 'drop'
-  | 'rebuild'
-  | 'careful'
-  | 'claim'
-  | 'from-proxy'
-  | 'host'
-  | 'cookie'
-  | 'length'
-  | 'connection';
+  'pass' | 'drop' | 'rebuild' | 'careful' | 'claim' | 'from-proxy' | 'host' | 'cookie' | 'length' | 'connection';
 
 /** The same for a response. */
 export type ResponseRole =
-  | 'pass'
-  | 'drop'
-  | 'rebuild'
-  | 'length'
-  | 'coding'
-  | 'connection'
-  | 'keep-alive'
-  | 'echo'
-  | 'no-sessions'
-  | 'busy';
+  'pass' | 'drop' | 'rebuild' | 'length' | 'coding' | 'connection' | 'keep-alive' | 'echo' | 'no-sessions' | 'busy';
 
 /** A field name in one spelling. */
 export interface FieldName {

@@ -314,7 +314,7 @@ export function isHeadPrefix(bytes: Buffer): boolean {
 /** The header lines from there on, alternating name and value; null: a line is invalid. */
 export function readLines(text: string, from: number): readonly string[] | null {
   const lines: string[] = [];
-  for (let at = from; at < text.length; ) {
+  for (let at = from; at < text.length;) {
     const found = text.indexOf('\r\n', at);
     const end = found === -1 ? text.length : found;
     const colon = text.indexOf(':', at);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ConnectionCounter, connectionLimitKey } from './limit-connections.ts';
 
@@ -36,9 +36,9 @@ test.each([
   expect(connectionLimitKey(address)).toBe(key);
 });
 
-test('counts all spellings of addresses in one IPv6 network together', () => {
+test('counts all spellings of addresses in one IPv6 network together', async () => {
   const group = fc.integer({ min: 0, max: 0xffff }).map((one) => one.toString(16));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(group, { minLength: 4, maxLength: 4 }),
       fc.array(group, { minLength: 4, maxLength: 4 }),

@@ -54,8 +54,7 @@ export function acceptProxyProtocol(
 
 /** `why` is null if no byte arrived, as in a proxy's TCP health check. */
 type ProxyHeaderResult =
-  | (ProxyHeader & { readonly kind: 'header' })
-  | { readonly kind: 'fault'; readonly why: string | null };
+  (ProxyHeader & { readonly kind: 'header' }) | { readonly kind: 'fault'; readonly why: string | null };
 
 /** Takes the header off a connection's bytes and leaves the rest in it. */
 function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): void {

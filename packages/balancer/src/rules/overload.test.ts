@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type LoadPeriod, OverloadRule } from './overload.ts';
 
@@ -160,7 +160,7 @@ test.each<[string, Situation]>([
   expect(run(situation).refused).toEqual([]);
 });
 
-test('after any history, clients who never give up are soon refused nothing', () => {
+test('after any history, clients who never give up are soon refused nothing', async () => {
   const between = (min: number, max: number): fc.Arbitrary<number> => fc.noBias(fc.integer({ min, max }));
   const rush = fc.record({
     perSecond: between(20, 200),
@@ -172,7 +172,7 @@ test('after any history, clients who never give up are soon refused nothing', ()
   });
   const patient = fc.record({ perSecond: between(20, 500), workMs: between(5, 50), repeats: fc.boolean() });
   let limited = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(rush, { minLength: 1, maxLength: 2 }), patient, (history, load) => {
       const toMs = load.repeats ? 21_000 : 70_000;
       const clients = [...history, { ...load, fromMs: 20_000, toMs, timeoutMs: 1e9 }];

@@ -25,7 +25,7 @@ export function readText(path: string): string {
   const bytes = Buffer.allocUnsafe(textBytesMax + 1);
   const fd = openSync(path, 'r');
   try {
-    for (let length = 0; length < bytes.length; ) {
+    for (let length = 0; length < bytes.length;) {
       const count = readSync(fd, bytes, length, bytes.length - length, null);
       if (count === 0) return decodeText(bytes.subarray(0, length));
       length += count;

@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { findLine } from './fields.ts';
 import { parseJson } from './json-text.ts';
 
-test('reads plain JSON as JSON.parse does', () => {
+test('reads plain JSON as JSON.parse does', async () => {
   const same = (value: unknown, indent: string | undefined) => {
     expect(parseJson(JSON.stringify(value, null, indent)).value).toEqual(JSON.parse(JSON.stringify(value)));
   };
-  fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(undefined, '\t', '  '), same));
+  await fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(undefined, '\t', '  '), same));
 });
 
 test('reads comments and trailing commas, and keeps the same characters inside strings', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { options } from '../options/options.ts';
 import { findProblems } from '../parsing/fields.ts';
@@ -54,9 +54,9 @@ test.each([
   'idle',
   'watch',
   'replayable',
-] as const)('reads any input for %s as a value or as problems with a text', (name) => {
+] as const)('reads any input for %s as a value or as problems with a text', async (name) => {
   const { reader } = options[name];
-  fc.assert(
+  await fc.assert(
     fc.property(written, (value) => {
       const found = reader.read(value, '/a');
       const problems = reader.inspect?.(value, '/a').problems ?? [];

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SwapRemoveSet } from './collections.ts';
 
 describe('SwapRemoveSet', () => {
-  test('holds what was added and not removed, in any order of calls', () => {
-    fc.assert(
+  test('holds what was added and not removed, in any order of calls', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 })), (moves) => {
         const all = Array.from({ length: 10 }, (_, name) => ({ name, at: 0 }));
         const crowd = new SwapRemoveSet<(typeof all)[number]>();

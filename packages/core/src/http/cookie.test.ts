@@ -1,5 +1,5 @@
 import { parseCookie } from 'cookie';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { cookieValuesMax, readCookie } from './headers.ts';
 
@@ -32,7 +32,7 @@ describe('the cookie parser', () => {
     expect(readCookie(`${' '.repeat(60_000)}JSESSIONID${' '.repeat(60_000)};`.repeat(20), name)).toEqual([]);
   });
 
-  test('reads the same first value as the cookie package, from any header', () => {
+  test('reads the same first value as the cookie package, from any header', async () => {
     const fragment = fc.oneof(
       {
         weight: 6,
@@ -41,7 +41,7 @@ describe('the cookie parser', () => {
       { weight: 1, arbitrary: fc.string({ unit: 'binary', maxLength: 3 }) },
     );
     const header = fc.array(fragment, { maxLength: 30 }).map((pieces) => pieces.join(''));
-    fc.assert(
+    await fc.assert(
       fc.property(header, fc.constantFrom('a', 'ab', 'b'), (input, wanted) => {
         expect(readCookie(input, wanted)[0]).toBe(reference(input, wanted));
       }),
@@ -49,10 +49,10 @@ describe('the cookie parser', () => {
     );
   });
 
-  test('returns all values of a name from any well-formed header', () => {
+  test('returns all values of a name from any well-formed header', async () => {
     const word = fc.string({ unit: fc.constantFrom(...'abc-_.~!'), minLength: 1, maxLength: 3 });
     const pairs = fc.array(fc.tuple(word, word), { maxLength: cookieValuesMax });
-    fc.assert(
+    await fc.assert(
       fc.property(pairs, word, (list, wanted) => {
         const expected = list.filter(([key]) => key === wanted).map(([, value]) => value);
         expect(readCookie(list.map((pair) => pair.join('=')).join('; '), wanted)).toEqual(expected);

@@ -16,7 +16,7 @@ export function readCookie(header: string | undefined, name: string): readonly s
   const found: string[] = [];
   if (header === undefined) return found;
   const length = header.length;
-  for (let at = 0; at < length && found.length < cookieValuesMax; ) {
+  for (let at = 0; at < length && found.length < cookieValuesMax;) {
     const semicolonAt = header.indexOf(';', at);
     const end = semicolonAt === -1 ? length : semicolonAt;
     while (at < end && isBlank(header.charCodeAt(at))) at++;

@@ -50,7 +50,7 @@ class Story {
   }
 
   pass(ms: number, trouble: Trouble = {}): this {
-    for (const end = this.nowMs + ms; this.nowMs < end; ) {
+    for (const end = this.nowMs + ms; this.nowMs < end;) {
       this.nowMs += beatMs;
       for (const node of this.#living) {
         if (trouble.stopped?.includes(node) || trouble.blocked?.includes(node)) continue;

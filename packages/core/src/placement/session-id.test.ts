@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { sipHash, sipKey } from '../base/siphash.ts';
 import {
@@ -32,8 +32,8 @@ describe('a session id', () => {
     expect(shortHash(example)).toBe('ecbe225e');
   });
 
-  test('has 40 base64url characters that parse back to its placement', () => {
-    fc.assert(
+  test('has 40 base64url characters that parse back to its placement', async () => {
+    await fc.assert(
       fc.property(parts, (input) => {
         const id = formatSessionId(input, signing);
         expect(id).toMatch(/^[A-Za-z0-9_-]{40}$/);
@@ -83,13 +83,13 @@ describe('a session id', () => {
     }
   });
 
-  test('is null for arbitrary text, without an exception', () => {
+  test('is null for arbitrary text, without an exception', async () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 90 }),
       fc.string({ unit: fc.constantFrom(...alphabet), minLength: 40, maxLength: 40 }),
       fc.string({ unit: 'grapheme', minLength: 40, maxLength: 40 }),
     );
-    fc.assert(fc.property(text, (input) => parseSessionId(input, [signing, former]) === null));
+    await fc.assert(fc.property(text, (input) => parseSessionId(input, [signing, former]) === null));
     expect(parseSessionId(`${example}=`, [signing])).toBeNull();
     expect(parseSessionId('', [signing])).toBeNull();
   });

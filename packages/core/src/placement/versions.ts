@@ -59,8 +59,7 @@ export const pinLinkPath = '/.limpet/to/';
 
 /** Where a link leads. `home`: back to the user's normal placement. */
 export type PinTarget =
-  | { readonly kind: 'version' | 'node' | 'upstream'; readonly name: string }
-  | { readonly kind: 'home' };
+  { readonly kind: 'version' | 'node' | 'upstream'; readonly name: string } | { readonly kind: 'home' };
 
 export interface PinLink {
   readonly to: PinTarget;

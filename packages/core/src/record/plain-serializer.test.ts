@@ -1,6 +1,6 @@
 import { types } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PlainSerializer } from './plain-serializer.ts';
 
@@ -41,27 +41,27 @@ const valueWith = (number: fc.Arbitrary<number>) =>
     ),
   })).value;
 
-test('writes the bytes that V8 writes for a value that it has read before', () => {
+test('writes the bytes that V8 writes for a value that it has read before', async () => {
   const isSame = (value: unknown): void => {
     const bytes = Buffer.from(plain.serialize(value) ?? []);
     expect(bytes.subarray(2)).toEqual(serialize(deserialize(bytes)).subarray(2));
   };
-  fc.assert(fc.property(valueWith(fc.integer()), isSame), { numRuns: 2_000 });
+  await fc.assert(fc.property(valueWith(fc.integer()), isSame), { numRuns: 2_000 });
 });
 
-test('writes what V8 reads as the same value', () => {
+test('writes what V8 reads as the same value', async () => {
   const isRead = (value: unknown): void => {
     expect(deserialize(Buffer.from(plain.serialize(value) ?? []))).toStrictEqual(deserialize(serialize(value)));
   };
-  fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isRead), { numRuns: 2_000 });
+  await fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isRead), { numRuns: 2_000 });
 });
 
-test('writes the same bytes again for the value that V8 has read from them', () => {
+test('writes the same bytes again for the value that V8 has read from them', async () => {
   const isStable = (value: unknown): void => {
     const bytes = Buffer.from(plain.serialize(value) ?? []);
     expect(Buffer.from(plain.serialize(deserialize(bytes)) ?? [])).toEqual(bytes);
   };
-  fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isStable), { numRuns: 2_000 });
+  await fc.assert(fc.property(valueWith(fc.oneof(fc.integer(), fc.double())), isStable), { numRuns: 2_000 });
   const negativeNan = Buffer.from('fff8000000000000', 'hex').readDoubleBE();
   isStable(negativeNan);
   isStable([0.5 + 0.5, -0, new Date(Number.NaN)]);

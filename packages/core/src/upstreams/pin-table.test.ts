@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Pin, PinTable } from './pin-table.ts';
 
@@ -56,7 +56,7 @@ describe('the pin table', () => {
     expect(told).toBeLessThan(20 * 8 + 2);
   });
 
-  test('converges whatever the order of the messages', () => {
+  test('converges whatever the order of the messages', async () => {
     const pins = fc.array(
       fc.record({
         pool: fc.constant('shop'),
@@ -72,8 +72,8 @@ describe('the pin table', () => {
     );
     const whereAll = (table: PinTable) =>
       ['a', 'b'].map((key) => [whereIs(table, key, 5), table.find(key, 5)?.address]);
-    fc.assert(
-      fc.property(pins, fc.infiniteStream(fc.nat()), (told, order) => {
+    await fc.assert(
+      fc.property(pins, fc.iterator(fc.nat()), (told, order) => {
         const shuffled: Pin[] = [];
         for (const one of told) shuffled.splice((order.next().value ?? 0) % (shuffled.length + 1), 0, one);
         const [here, there] = [new PinTable(), new PinTable()];

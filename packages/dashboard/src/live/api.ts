@@ -74,8 +74,7 @@ export async function acceptedToken(): Promise<string | undefined> {
 export const watchToken = (changed: () => void): void => addEventListener(key, changed);
 
 export type ApiResult<T> =
-  | { readonly ok: true; readonly body: T }
-  | { readonly ok: false; readonly needsToken: boolean; readonly why: string };
+  { readonly ok: true; readonly body: T } | { readonly ok: false; readonly needsToken: boolean; readonly why: string };
 
 /** The timeout is long because a kill responds only after the whole failover. */
 const answerMs = 30_000;

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { endOperation, type HistoryEntry } from './history.ts';
 import { Linearizer } from './linearizer.ts';
@@ -160,21 +160,21 @@ function isLinearizable({ initial: begin, entries }: SessionHistory): boolean {
 }
 
 describe('any history', () => {
-  test('is accepted if a perfect server made it', () => {
-    fc.assert(
+  test('is accepted if a perfect server made it', async () => {
+    await fc.assert(
       fc.property(plans, (planned) => checkHistory(play(planned)).length === 0),
       { numRuns: 2_000 },
     );
   });
 
-  test('is judged as the definition says when one response is changed', () => {
+  test('is judged as the definition says when one response is changed', async () => {
     const spoilt = fc.tuple(
       plans,
       fc.nat(),
       fc.constantFrom<ModelState>(null, initial, { ...initial, counter: 1 }, { ...initial, list: ['x'] }),
     );
     let rejected = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(spoilt, ([planned, at, shown]) => {
         const history = play(planned);
         const entries = history.entries.map(

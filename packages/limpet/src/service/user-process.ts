@@ -92,7 +92,7 @@ class UserProcess {
 
   #read(length: number): Buffer {
     const bytes = Buffer.alloc(length);
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const count = own.readSync(this.#replies, bytes, at, length - at, null);
       if (count === 0) throw new Error(`setpriv has not run ${process.execPath} as the user, or that has ended`);
       at += count;
@@ -105,7 +105,7 @@ class UserProcess {
     const [head, body] = [Buffer.alloc(4), serialize([name, args])];
     head.writeUInt32BE(body.length);
     const message = Buffer.concat([head, body]);
-    for (let at = 0; at < message.length; ) at += own.writeSync(this.#requests, message, at);
+    for (let at = 0; at < message.length;) at += own.writeSync(this.#requests, message, at);
     const { result, filled, error } = deserialize(this.#read(this.#read(4).readUInt32BE()));
     if (error !== undefined) throw Object.assign(new Error(error.message), error);
     if (filled !== undefined) (args[1] as Uint8Array).set(filled);

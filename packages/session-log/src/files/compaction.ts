@@ -41,7 +41,7 @@ export class SegmentScan {
   /** Does about `bytesMax` of work. Returns false if `rewrite` has, which then gets the same session again. */
   step(bytesMax: number, rewrite: (key: Uint8Array) => boolean): boolean {
     const { log, segment } = this;
-    for (let left = bytesMax; left > 0 && !this.isDone; ) {
+    for (let left = bytesMax; left > 0 && !this.isDone;) {
       const key = this.#keys.at(-1);
       if (key !== undefined) {
         const entry = this.#index.get(key);

@@ -240,7 +240,7 @@ export function loadSession(
   const changes: LoggedChange[] = [];
   let record: WorkingRecord | null = null;
   try {
-    for (let place = newest; record === null; ) {
+    for (let place = newest; record === null;) {
       const bytes = segments.read(place);
       if (bytes === null || !isIntact(bytes) || idOfRecord(bytes) !== id) return null;
       const { kind, previous } = parseRecordHead(bytes);

@@ -84,7 +84,9 @@ export class LogMaintenance {
     const [{ room }, rewrittenBytes] = [this.#parts, this.#rewrittenBytes];
     if (rewrittenBytes === 0) return true;
     const segmentBytes = this.#parts.segmentBytes(room.usage);
-    return rewrittenBytes + segmentBytes <= this.#reserveBytes || room.has('change', bytes + segmentBytes + rewrittenBytes);
+    return (
+      rewrittenBytes + segmentBytes <= this.#reserveBytes || room.has('change', bytes + segmentBytes + rewrittenBytes)
+    );
   }
 
   /** This log's part of the reserve. Without it, a full log would free only one segment for each sync. */

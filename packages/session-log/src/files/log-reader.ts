@@ -58,7 +58,7 @@ export class LogReader {
    * last one, which saves listing the folder of an idle log. `hasTime` is asked after each chunk that is not the last.
    */
   read(bytesMax: number, each: EachRecord, isQuick = false, hasTime = () => true): boolean {
-    for (let left = bytesMax; left > 0; ) {
+    for (let left = bytesMax; left > 0;) {
       const { used, isAtEnd } = this.#readChunk(Math.min(bytesMax, chunkBytes), each);
       left -= used;
       if (!isAtEnd && !hasTime()) return false;
@@ -84,7 +84,7 @@ export class LogReader {
     const segment = this.#segment;
     if (segment === null) return { used: 0, isAtEnd: true };
     let damagedBytes = 0;
-    for (let wanted = bytes; ; ) {
+    for (let wanted = bytes; ;) {
       if (wanted > chunk.length) chunk = Buffer.allocUnsafeSlow(wanted);
       const available = this.#segments.files.readSync(segment.file, chunk, 0, wanted, this.#offset);
       const used = this.#deliverRecords(segment, available, each);

@@ -203,7 +203,7 @@ export class LogWriter {
 
   #write(file: number, bytes: Buffer, at: number): void {
     // On a nearly full disk a write is partial, and only the next one fails.
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       done += this.#files.writeSync(file, bytes, done, bytes.length - done, at + done);
     }
   }

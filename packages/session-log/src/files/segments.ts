@@ -61,7 +61,7 @@ export function parseSegmentHead(head: Buffer): SegmentHead {
  */
 export function recoverSync(segment: Buffer): number | null {
   let found: number | null = null;
-  for (let at = segmentHeadBytes; at + recordHeadBytes <= segment.length; ) {
+  for (let at = segmentHeadBytes; at + recordHeadBytes <= segment.length;) {
     const sync = segment.readUInt32LE(at);
     const length = sync % 2 === 1 ? lengthOfRecord(segment, at, sync) : null;
     const fits = length !== null && at + length <= segment.length;
@@ -121,7 +121,7 @@ export class Segments {
 
   /** Opens the first readable segment above this number; null when there is none. */
   openAfter(number: number): Segment | null {
-    for (let after = number; ; ) {
+    for (let after = number; ;) {
       // List again each time: compaction may delete every listed file before one of them is opened.
       const next = this.list().find((one) => one > after);
       if (next === undefined) return null;
@@ -171,7 +171,7 @@ export class Segments {
     const { size } = files.fstatSync(segment.file);
     const chunk = Buffer.allocUnsafe(Math.min(size, copyBytes));
     this.create(segmentName(segment.number), by, size, (copy) => {
-      for (let at = 0; at < size; ) {
+      for (let at = 0; at < size;) {
         const bytes = files.readSync(segment.file, chunk, 0, Math.min(chunk.length, size - at), at);
         if (bytes === 0) break;
         at += files.writeSync(copy, chunk, 0, bytes, at);

@@ -74,7 +74,7 @@ test('finds every entry that stays while others are added and deleted during a s
   const ids = Array.from({ length: 3_000 }, () => randomBytes(keyBytes));
   for (const id of ids) index.set(id, 0, old, old);
   const keys: Uint8Array[] = [];
-  for (let row = index.size; row > 0; ) {
+  for (let row = index.size; row > 0;) {
     row = index.findNeeding(row, 10, old.log, old.base, keys);
     for (const id of ids.splice(Math.floor(Math.random() * ids.length), row > 2_000 ? 15 : 2)) index.delete(id);
     index.set(randomBytes(keyBytes), 0, young, young);

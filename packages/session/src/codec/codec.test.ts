@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { LimpetError } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decode, encode, isSameEncoding } from './codec.ts';
 import { asCopyable } from './storable.ts';
@@ -185,8 +185,8 @@ describe('canonical bytes', () => {
     withSparseArray: true,
     withNullPrototype: true,
   });
-  test('encodes any decoded value to the same bytes again', () => {
-    fc.assert(
+  test('encodes any decoded value to the same bytes again', async () => {
+    await fc.assert(
       fc.property(fc.oneof(value, fc.array(value), dates), (original) => {
         const bytes = encode('x', original);
         expect(Buffer.from(encode('x', decode(bytes))).equals(bytes)).toBe(true);

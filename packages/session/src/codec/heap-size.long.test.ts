@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decode, encode } from './codec.ts';
 import { estimateHeapBytes } from './heap-size.ts';
@@ -87,8 +87,8 @@ function measureShare(read: () => object): number | null {
   return (withOriginals - liveBytes()) / estimate;
 }
 
-test.each(Object.entries(readers))('the trees that %s makes take no more heap than their estimate', (_, read) => {
-  const drawn = fc.sample(shapes, Number(process.env['LIMPET_FUZZ_CASES'] ?? 60));
+test.each(Object.entries(readers))('the trees that %s makes take no more heap than their estimate', async (_, read) => {
+  const drawn = await fc.sample(shapes, { numRuns: Number(process.env['LIMPET_FUZZ_CASES'] ?? 60) });
   const shares = drawn.map(({ name, make }) => ({ name, share: measureShare(() => read(make())) ?? 0 }));
   expect(shares.filter(({ share }) => share > 1)).toEqual([]);
   expect(Math.max(...shares.map(({ share }) => share))).toBeGreaterThan(0.5);

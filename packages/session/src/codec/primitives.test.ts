@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodePrimitive, encodePrimitive, notPrimitive } from './codec.ts';
 
@@ -14,8 +14,8 @@ const ours = fc.oneof(
 /** V8 may write a computed integer as a double, but writes it as an integer after a round trip. */
 const settled = (value: unknown): Uint8Array => serialize(deserialize(serialize(value)));
 
-test('writes the same bytes as V8, and each reads those of the other', () => {
-  fc.assert(
+test('writes the same bytes as V8, and each reads those of the other', async () => {
+  await fc.assert(
     fc.property(ours, (value) => {
       const bytes = encodePrimitive(value);
       expect([...(bytes ?? [])]).toEqual([...settled(value)]);

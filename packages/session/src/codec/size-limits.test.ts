@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { attributeBytes, LimpetError, type SessionId, shortHash } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Harness } from '../request/request-harness.test-suite.ts';
 import { encode, inspectValue } from './codec.ts';
@@ -138,7 +138,7 @@ describe('the size limit', () => {
     );
   });
 
-  test('never estimates a value below its encoded size', () => {
+  test('never estimates a value below its encoded size', async () => {
     const values = fc.anything({
       withDate: true,
       withMap: true,
@@ -147,7 +147,7 @@ describe('the size limit', () => {
       withBigInt: true,
       withSparseArray: true,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         const bytesMax = inspectValue('v', value);
         return typeof bytesMax !== 'number' || encode('v', value).byteLength <= bytesMax;

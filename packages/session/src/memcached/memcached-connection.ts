@@ -81,7 +81,7 @@ export class MemcachedConnection {
       clearTimeout(timeouts);
       this.#socket = socket;
     });
-    socket.on('data', (chunk) => this.#onData(chunk, socket));
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk, socket));
     socket.on('error', ({ message }) => {
       why = message;
     });

@@ -254,7 +254,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     test('makes each addition once although its connection is cut again and again', async () => {
       const a = await openAnother();
       const id = await begin(a, { n: 0 });
-      for (let made = 0; made < 200; ) {
+      for (let made = 0; made < 200;) {
         const request = nextRequest();
         // The disconnect may hit a read, a write, or the time between them.
         const cut = made % 10 === 0 ? operator('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes') : null;

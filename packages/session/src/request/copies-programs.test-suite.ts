@@ -1,7 +1,7 @@
 /** Generated programs that change a session's objects in place, and what an app sees when it runs one. */
 import { types } from 'node:util';
 import type { Encoded, SessionId } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { SessionHandle } from '../engine/engine.ts';
 import { nextRequest } from '../engine/engine-compliance.test-suite.ts';
 import type { advanceBase, Base } from '../store/base.ts';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { load, type Replacement, type SiteName, sites } from './builds.test-suite.ts';
 import { type Build, type Program, programs, runProgram } from './copies-programs.test-suite.ts';
@@ -27,7 +27,7 @@ describe('copies and snapshots', () => {
     const agrees = async (program: Program): Promise<void> => {
       expect(await run(site, build, program)).toEqual(await run(site, reference, program));
     };
-    await fc.assert(fc.asyncProperty(programs, agrees), { numRuns });
+    await fc.assert(fc.property(programs, agrees), { numRuns });
   });
 });
 
@@ -84,10 +84,11 @@ describe('the generated programs', () => {
     const mutant = await load(replacement);
     const agrees = async (program: Program): Promise<boolean> =>
       isDeepStrictEqual(await run(site, mutant, program), await run(site, reference, program));
-    const { failed } = await fc.check(fc.asyncProperty(programs, agrees), {
-      numRuns: mutantRunsMax,
-      endOnFailure: true,
-    });
-    expect(failed).toBe(true);
+    await expect(
+      fc.assert(fc.property(programs, agrees), {
+        numRuns: mutantRunsMax,
+        endOnFailure: true,
+      }),
+    ).rejects.toThrow('Property failed after');
   });
 });

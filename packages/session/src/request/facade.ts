@@ -32,9 +32,7 @@ export interface ResponseHooks extends SessionSettings {
 
 /** Whether the response head leaves the client's session id alone (`keep`), sets it (`give`) or clears it (`clear`). */
 export type SessionIdUpdate =
-  | { readonly kind: 'keep' }
-  | { readonly kind: 'give'; readonly id: SessionId }
-  | { readonly kind: 'clear' };
+  { readonly kind: 'keep' } | { readonly kind: 'give'; readonly id: SessionId } | { readonly kind: 'clear' };
 
 /** One session as one request sees it. `regenerate` and `destroy` start a new scope. */
 export interface SessionScope {

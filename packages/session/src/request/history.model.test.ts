@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Encoded, SessionId } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { SessionHandle } from '../engine/engine.ts';
 import { nextRequest } from '../engine/engine-compliance.test-suite.ts';
@@ -63,8 +63,8 @@ function failover(harness: Harness, id: SessionId): [Harness, SessionId] {
   return [next, held.id];
 }
 
-test('reads what was written after any sequence of writes, failed updates, reloads, requests and failovers', () => {
-  fc.assert(
+test('reads what was written after any sequence of writes, failed updates, reloads, requests and failovers', async () => {
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 14 }), (actions) => {
       let harness = new Harness();
       let id = harness.make({ always: 1 });

@@ -1,5 +1,5 @@
 import type { SessionId } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Harness, type HarnessRequest, type UntypedSession } from './request-harness.test-suite.ts';
 
@@ -130,15 +130,15 @@ const script = fc.array(fc.constantFrom(...actions), { maxLength: 8 });
 const schedule = fc.array(fc.nat(2), { maxLength: 40 });
 
 describe('overlapping requests, any interleaving', () => {
-  test('three requests show nothing uncommitted, have no effect that the log does not know, and lose or double none', () => {
-    fc.assert(
+  test('three requests show nothing uncommitted, have no effect that the log does not know, and lose or double none', async () => {
+    await fc.assert(
       fc.property(fc.tuple(script, script, script), schedule, (scripts, turns) => run(scripts, turns)),
       { numRuns: 1_500 },
     );
   });
 
-  test('a commit contains only what its request has touched', () => {
-    fc.assert(
+  test('a commit contains only what its request has touched', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(4), fc.boolean()), { maxLength: 30 }), (turns) => {
         const harness = new Harness();
         const id = harness.make({ k0: [0], k1: [0], k2: [0], k3: [0], k4: [0] });

@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { load, type Replacement, type SiteName, sites } from './builds.test-suite.ts';
 import type { Build } from './copies-programs.test-suite.ts';
@@ -64,7 +64,7 @@ const writesNothing = (site: SiteName, build: Build) => fc.property(stories, (st
 
 describe("a request that changes nothing, while other users' values change V8's layout,", () => {
   test.for(Object.keys(sites) as SiteName[])('writes nothing in %s', async (site) => {
-    fc.assert(writesNothing(site, await load()), { numRuns });
+    await fc.assert(writesNothing(site, await load()), { numRuns });
   });
 
   const byBytes: Replacement = ['same-value.ts', 'isSameDecoded(decode(a), decode(b))', 'false'];
@@ -72,8 +72,9 @@ describe("a request that changes nothing, while other users' values change V8's 
   test.for<SiteName>(['session()', 'a store that keeps types', 'a store that shares its objects'])(
     'writes in %s with a mutant that takes other bytes for another value',
     async (site) => {
-      const { failed } = fc.check(writesNothing(site, await load(byBytes)), { numRuns: 5_000, endOnFailure: true });
-      expect(failed).toBe(true);
+      await expect(
+        fc.assert(writesNothing(site, await load(byBytes)), { numRuns: 5_000, endOnFailure: true }),
+      ).rejects.toThrow('Property failed after');
     },
   );
 });

@@ -68,7 +68,7 @@ class Pool {
   }
 
   wait(ms: number): void {
-    for (const end = this.nowMs + ms; this.nowMs < end; ) {
+    for (const end = this.nowMs + ms; this.nowMs < end;) {
       this.nowMs += 50;
       while ((this.#late[0]?.atMs ?? Number.POSITIVE_INFINITY) <= this.nowMs) {
         const { result } = this.#late.shift() ?? {};

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defaultPlacementRules, nodeIdAt, type SessionFamily, type SessionPin, type View } from '@limpet/core';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { formatViews, readViews, ViewHistory } from './view-history.ts';
 
@@ -32,11 +32,11 @@ const viewWith = (number: number, now: readonly SessionPin[], next: readonly Ses
   ...(next && { nextHoming: { ...defaultPlacementRules, exceptions: next } }),
 });
 
-test('reads every view back with its pins, whatever changed between them', () => {
+test('reads every view back with its pins, whatever changed between them', async () => {
   const pool = Array.from({ length: 6 }, (_, at) => exceptionAt(at));
   const lists = fc.array(fc.shuffledSubarray(pool), { minLength: 1, maxLength: 8 });
   const path = join(folder, 'views.json');
-  fc.assert(
+  await fc.assert(
     fc.property(lists, (changes) => {
       const entries = changes.map((now, at) => ({ view: viewWith(at, now, changes[at + 1] ?? null), deaths: [] }));
       writeFileSync(path, formatViews({ term: 1, entries }));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { encodeFrame, FrameReader, frameBytesMax } from './frame.ts';
 
@@ -21,9 +21,9 @@ test('keeps __proto__ as a property, and changes no prototype', () => {
 });
 
 describe('frame', () => {
-  test('delivers the same messages in order wherever the bytes are cut', () => {
+  test('delivers the same messages in order wherever the bytes are cut', async () => {
     const message = fc.oneof(fc.jsonValue(), fc.uint8Array(), fc.string({ unit: 'binary' }), fc.constant(undefined));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message), fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }), (sent, cuts) => {
         const stream = Buffer.concat(sent.map((each) => encodeFrame(each)));
         const { messages, reader } = collector();

@@ -1,8 +1,8 @@
 // Changes a session by giving a copy of it to the store, at /<version of the plugin>/<rolling>/pay?by=<way to copy>.
 import cookie from '@fastify/cookie';
-import earlier from '@fastify/session';
+import later from '@fastify/session';
 import fastify from 'fastify';
-import later from 'fastify-session-11.2';
+import earlier from 'fastify-session-11.1';
 
 const copiers = {
   spread: (session) => ({ ...session }),

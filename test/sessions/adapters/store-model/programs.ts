@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export const kinds = ['express', 'lru', 'fastify', 'fastify-11.2'] as const;
 export type Kind = (typeof kinds)[number];

@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, keptConnections } from '../../../support/client.ts';
@@ -204,7 +204,7 @@ class ProgramRun {
 
 /** Generated programs see the same under Limpet as under Node alone. */
 export const isSameAsUnderNode = (kind: Kind, underNode: Site, underLimpet: Site) =>
-  fc.asyncProperty(programsOf(kind, underLimpet.kill !== undefined), async (program) => {
+  fc.property(programsOf(kind, underLimpet.kill !== undefined), async (program) => {
     programCount += 1;
     const runs = [new ProgramRun(underLimpet, kind, false), new ProgramRun(underNode, kind, true)];
     const [seen, expected] = await Promise.all(runs.map((one) => one.run(program)));

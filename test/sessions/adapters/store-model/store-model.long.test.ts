@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startRedis, type TestServer } from '../../../../packages/session/testing/server.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../../../support/cluster.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { endClusters, startClusterForFile } from '../../../support/cluster.ts';
 import { gapsInHours, startWithClockGap } from '../../clock-gap.ts';

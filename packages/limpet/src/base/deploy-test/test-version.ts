@@ -84,7 +84,7 @@ async function runTest(ask: Ask, target: TestTarget, { runner, timeoutMs }: Owne
   const ended = runTestCommand(runner, port).then((failure) => ({ failure }));
   let output: readonly string[] = [];
   try {
-    for (const endsAt = performance.now() + timeoutMs; performance.now() < endsAt; ) {
+    for (const endsAt = performance.now() + timeoutMs; performance.now() < endsAt;) {
       const progress = await ask('test-progress', null);
       output = [...output, ...progress.output].slice(-shownLinesMax);
       const result = progress.failure === null ? await Promise.race([ended, sleep(pollMs, null)]) : progress;

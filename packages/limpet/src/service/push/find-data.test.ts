@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { findOwnFiles, isInside } from '../app-files.ts';
 import { findData } from './find-data.ts';
@@ -121,7 +121,7 @@ describe.each([true, false])('the search for data, with a record: %s', (hasRecor
     });
   });
 
-  test('passes over no written file in silence, whatever its path', () => {
+  test('passes over no written file in silence, whatever its path', async () => {
     const folders = 'cache .next node_modules dist tmp logs uploads data .git public coverage x'.split(' ');
     const names = ['a', 'a.db', 'a.log', 'a.js', '.keep', 'README.md', 'a.png', 'a.json', 'a\nb'];
     const paths = fc.tuple(fc.array(fc.constantFrom(...folders), { maxLength: 3 }), fc.constantFrom(...names));
@@ -132,7 +132,7 @@ describe.each([true, false])('the search for data, with a record: %s', (hasRecor
       const isData = text !== '' && above[0] !== '.git' && (name === 'a.db' || above.includes('uploads'));
       expect(isData ? data : [...data, ...others]).toEqual([expect.toSatisfy((one) => isInside(path, one))]);
     });
-    fc.assert(property, { seed: Number(process.env.LIMPET_FUZZ_SEED ?? 1), numRuns: 100 });
+    await fc.assert(property, { seed: Number(process.env.LIMPET_FUZZ_SEED ?? 1), numRuns: 100 });
   });
 });
 

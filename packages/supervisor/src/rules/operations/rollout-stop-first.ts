@@ -35,7 +35,7 @@ import { beginTrial, endTrial, explainFailedTrial } from './trials.ts';
 
 /** Takes the steps that are due, if the rollout is of this kind. Call also when a worker has ended, before its node starts another. */
 export function advanceStopFirst(step: OperationStep): void {
-  for (let seen = null; !step.facts.isEnding; ) {
+  for (let seen = null; !step.facts.isEnding;) {
     const { rollout } = step.desired.now;
     if (rollout?.kind !== 'stop-first' || rollout === seen) return;
     seen = rollout;
