@@ -4,6 +4,7 @@ export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from '.
 export type { JobRecord, StoredJobs } from './base/job-record.ts';
 export { askCluster, findRunningVersions } from './client/ask-cluster.ts';
 export { findCertificateWarnings, findFileErrors } from './client/find-file-errors.ts';
+export { planRunLaunch } from './client/plan-run-launch.ts';
 export { refuseWaiting } from './client/refuse-waiting.ts';
 export { requestNode } from './client/request-node.ts';
 export { stopOrphans } from './client/stop-orphans.ts';
@@ -27,7 +28,7 @@ export { logForSupervisor } from './run-directory/log-files.ts';
 export { listLogs, OutputLogReader } from './run-directory/output-logs.ts';
 export type { RuntimeVersions } from './run-directory/process-table.ts';
 export { removeTestCluster } from './run-directory/remove-test-cluster.ts';
-export { runDirectoryAt } from './run-directory/run-directory.ts';
+export { assertOwner, findRunDirectory, runDirectoryAt } from './run-directory/run-directory.ts';
 export type { SessionLogStatus } from './session-log/log-watch.ts';
 export { type Cluster, startCluster } from './start.ts';
 export type { PoolStatus, UpstreamStatus } from './upstreams/pool-status.ts';

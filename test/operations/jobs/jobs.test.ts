@@ -1,9 +1,11 @@
+import { realpathSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { runLimpet } from '../../support/command.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
 
-test('the owner restarts, drains and kills jobs by their names, and a stop ends what a run has left', async () => {
+test('the owner restarts, drains and kills jobs by their names, runs a command as a job would, and a stop ends what a run has left', async () => {
   const site = new JobSite();
   site.list(`mail-out: ${workerLine}`, 'backup: 0 0 29 2 * node job.cjs report', '0 0 29 2 * node job.cjs worker &');
   const cluster = await site.start({ nodes: 1 });
@@ -15,6 +17,13 @@ test('the owner restarts, drains and kills jobs by their names, and a stop ends 
   expect(await operate(cluster, 'logs', 'mail-out', '--raw')).toMatch(
     /^limpet: mail-out starts at \d.*\nhello from v1/,
   );
+
+  const run = (line: string) =>
+    runLimpet(['run', line, '--run-dir', cluster.runDir], { env: { DATABASE_URL: 'stray', TERM: 'vt52' } });
+  expect(await run('echo "$(pwd -P) $SITE $TERM [$DATABASE_URL]"; exit 7')).toMatchObject({
+    code: 7,
+    stdout: `${realpathSync(site.folder)}/one ${site.folder} vt52 []\n`,
+  });
 
   site.hold();
   await operate(cluster, 'restart', 'backup');

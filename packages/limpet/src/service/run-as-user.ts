@@ -9,6 +9,8 @@ import { packageFiles } from '../package-files.ts';
 import { may } from './access.ts';
 import type { Target } from './find-target.ts';
 import { type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
+import { spawnOffTerminal } from './jobs/own-terminal.ts';
+import { readRootsFiles, rootsFilesVariable } from './jobs/unit-variables.ts';
 import {
   becomeUser,
   canChangeUser,
@@ -39,7 +41,9 @@ export async function runAsUser(
   const mayWarn = target.kind === 'service' && ['status', 'restart'].includes(verb) && !others.includes('--json');
   const warnings = mayWarn ? await findUpgradeWarnings(target.service.runDir, adviseInstall, account) : [];
   const isDropped = account !== undefined && account.uid !== 0;
-  const needsSetpriv = isDropped && !canChangeUser();
+  // The command of `limpet run` reads the terminal, so this process stays root's and stands between them.
+  const isOffTerminal = isDropped && verb === 'run';
+  const needsSetpriv = isOffTerminal || (isDropped && !canChangeUser());
   if (isDropped && !needsSetpriv) becomeUser(account);
   const passed = Object.fromEntries(Object.entries(process.env).filter(([name]) => passedPattern.test(name)));
   const env = isDropped ? { ...passed, ...variablesOf(account) } : process.env;
@@ -56,17 +60,21 @@ export async function runAsUser(
   const cwd = checked === null ? undefined : workingFolderOf(checked);
   const runDir = target.kind === 'service' ? target.service.runDir : target.runDir;
   const [file = '', ...args] = needsSetpriv ? commandAs(account, words, cwd) : words;
-  const child = spawn(file, args, {
-    cwd: needsSetpriv ? undefined : cwd,
-    stdio: testRunner ? ['inherit', 'inherit', 'inherit', 'pipe'] : 'inherit',
-    // In root's session, the user's code could type commands into root's terminal with TIOCSTI.
-    detached: isDropped,
-    env: {
-      ...env,
-      ...(runDir !== undefined && { LIMPET_RUN_DIR: runDir }),
-      ...(testRunner && { [runnerVariable]: '3' }),
-    },
-  });
+  const variables = {
+    ...env,
+    ...(runDir !== undefined && { LIMPET_RUN_DIR: runDir }),
+    ...(testRunner && { [runnerVariable]: '3' }),
+    ...(isOffTerminal && service && { [rootsFilesVariable]: JSON.stringify(readRootsFiles(service)) }),
+  };
+  const child = isOffTerminal
+    ? spawnOffTerminal([file, ...args], variables)
+    : spawn(file, args, {
+        cwd: needsSetpriv ? undefined : cwd,
+        stdio: testRunner ? ['inherit', 'inherit', 'inherit', 'pipe'] : 'inherit',
+        // In root's session, the user's code could type commands into root's terminal with TIOCSTI.
+        detached: isDropped,
+        env: variables,
+      });
   // The link passes through this process, so that the test ends if either process is killed.
   if (testRunner) pipeline(testRunner, child.stdio[3] as Duplex, testRunner, () => {});
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGWINCH'] as const)

@@ -46,7 +46,8 @@ export interface Command {
   readonly commonOptions?: readonly OptionName[];
   readonly flags: readonly CommandFlag[];
   readonly examples: readonly (readonly [string, string])[];
-  run(call: Invocation): Promise<ExitCode>;
+  /** Resolves with an `ExitCode`, or with that of a program which it has run. */
+  run(call: Invocation): Promise<number>;
 }
 
 /** `usage` is the flag, followed by the placeholder of its value if it has one: `--within <time>`. */

@@ -7,6 +7,7 @@ import { readTestCommand, testTimeoutFlag } from '../../base/deploy-test/test-ru
 import { type Command, flag, type Invocation, usageError } from '../../base/line/command.ts';
 import { realOf } from '../../service/changes.ts';
 import { deployPush } from '../../service/push/deploy-push.ts';
+import { readMigration, reportMigration, waitForMigration } from '../../service/push/migration.ts';
 import { ignoreSignals, lockPushes } from '../../service/push/push-lock.ts';
 import { commitOf } from '../../service/push/release-record.ts';
 import { testRelease } from '../../service/push/release-test.ts';
@@ -26,6 +27,10 @@ export const receive: Command = {
   options: [],
   flags: [
     flag(
+      '--migrate <command>',
+      'Runs this in the new release, as limpet run does, before the test and the deploy. git push -o no-migrate skips it.',
+    ),
+    flag(
       '--test <command>',
       'Deploys a release only if it passes this test, as limpet deploy --test does. The command runs in the release.',
     ),
@@ -35,7 +40,7 @@ export const receive: Command = {
   async run(call) {
     const { words, rest, folder, environment, screen } = call;
     refuseProblems(call.problems);
-    const test = readTestCommand(call);
+    const [test, migration] = [readTestCommand(call), readMigration(call)];
     const repository = new GitRepository(folder);
     if (environment.GIT_DIR === undefined || repository.run('rev-parse', '--is-bare-repository') !== 'true')
       throw usageError('limpet receive runs only in the post-receive hook of a bare repository: use git push');
@@ -50,9 +55,16 @@ export const receive: Command = {
       );
       return 0;
     }
-    const unlock = await lockPushes(() => screen.out('Another push is being deployed. This one waits for it.'));
-    ignoreSignals();
     const site = new PushSite(dirname(folder));
+    const unlock = await lockPushes(() => {
+      screen.out('Another push is being deployed. This one waits for it.');
+      reportMigration(site, screen.out);
+    });
+    await waitForMigration(site, screen.out);
+    ignoreSignals();
+    const pushOptions = readPushOptions(environment);
+    const skipsMigration = migration !== undefined && pushOptions.includes('no-migrate');
+    if (skipsMigration) screen.out('This push skips the migration.');
     const isForced = /[^0]/.test(before) && !isAncestor(repository, before, commit);
     let isDeployed = false;
     try {
@@ -71,8 +83,9 @@ export const receive: Command = {
           ...words,
           ...(rest.length === 0 ? [] : ['--', ...rest]),
         ],
+        migration: skipsMigration ? undefined : migration,
         test: test && ((release) => testRelease(call, site, release, test)),
-        left: readLeft(environment),
+        left: pushOptions.flatMap((option) => /^leave=(.+)/s.exec(option)?.[1] ?? []),
         say: screen.out,
       });
       return isDeployed ? 0 : 1;
@@ -106,8 +119,8 @@ function addressOf(folder: string, { SSH_CONNECTION: connection }: Invocation['e
   return port === '22' ? `${login}:${folder}` : `ssh://${login}:${port}${folder}`;
 }
 
-/** The paths of `git push -o leave=<path>`. */
-const readLeft = (environment: Invocation['environment']): readonly string[] =>
+/** The values of `git push -o`. */
+const readPushOptions = (environment: Invocation['environment']): readonly string[] =>
   Object.entries(environment)
-    .filter(([name, value]) => /^GIT_PUSH_OPTION_\d+$/.test(name) && /^leave=./.test(value ?? ''))
-    .map(([, value = '']) => value.slice('leave='.length));
+    .filter(([name]) => /^GIT_PUSH_OPTION_\d+$/.test(name))
+    .map(([, value = '']) => value);

@@ -16,6 +16,7 @@ import { runToCompletion } from '../../base/line/long-running-command.ts';
 import { realOf } from '../../service/changes.ts';
 import { readServices, stateFolderOf } from '../../service/installed-services.ts';
 import { serviceError } from '../../service/machine.ts';
+import { hasMigrated, staysMigrated } from '../../service/push/migration.ts';
 import { describeRelease, restorePrevious } from '../../service/push/previous-release.ts';
 import { commitOf } from '../../service/push/release-record.ts';
 import { GitRepository } from '../../service/push/repository.ts';
@@ -48,13 +49,19 @@ export const rollback = clientCommand({
     if (call.flags.has('--previous')) return await rollBackPush(call);
     if (call.flags.has('--leave')) throw usageError('--leave is for limpet rollback --previous');
     const ask = await connect(call);
+    const { appFile } = await ask('status', null);
+    const migrated = foldersFrom(appFile ?? '/').some(hasMigrated) ? [staysMigrated] : [];
     const name = await ask('rollback', null);
     return runToCompletion(call, {
       endsWorkers: true,
       ...verdicts.rollback(name),
       describe: ({ versions: [main], lastRecall }) =>
         `all users go to ${name}; stopping the nodes of ${main?.name === name ? lastRecall?.version : main?.name}`,
-      notes: (status) => [...describeWait(status), ...(status.lastRecall?.warning ? [status.lastRecall.warning] : [])],
+      notes: (status) => [
+        ...describeWait(status),
+        ...(status.lastRecall?.warning ? [status.lastRecall.warning] : []),
+        ...migrated,
+      ],
       done: `${name} serves all users again`,
     });
   },

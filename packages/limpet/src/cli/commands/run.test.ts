@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest';
+import { readRunLine } from './run.ts';
+
+test('limpet run takes one word as a line of the shell, and several as they are', () => {
+  expect(readRunLine({ words: ['node a.js | tee $HOME/a.js'], rest: [] })).toBe('node a.js | tee $HOME/a.js');
+  expect(readRunLine({ words: ['node'], rest: ['-p', '1 > 2'] })).toBe("node -p '1 > 2'");
+});
+
+test.each([
+  [['app.js'], "did you mean limpet start app.js? To run that file once, use limpet run 'node app.js'"],
+  [['./src/app.ts', 'now'], 'did you mean limpet start ./src/app.ts?'],
+  [['.'], 'use limpet start'],
+  [[' '], 'needs a command'],
+  [[], 'needs a command'],
+])('limpet run %j is refused with a hint', (words, hint) => {
+  expect(() => readRunLine({ words, rest: [] })).toThrow(hint);
+});

@@ -1,0 +1,114 @@
+import { LimpetError, shellWord } from '@limpet/core';
+import type { QueryResult } from '@limpet/supervisor';
+import { createMark, groupMarkName, ShellCommand } from '@limpet/transport';
+import { scriptEndingPattern } from '../../base/line/arguments.ts';
+import { clientCommand, findRunDir, flag, type Invocation, usageError } from '../../base/line/command.ts';
+import { formatCommand } from '../../base/line/shell-line.ts';
+import { isInside } from '../../service/app-files.ts';
+import { realOf } from '../../service/changes.ts';
+import {
+  readServices,
+  type Service,
+  startArguments,
+  userOf,
+  workingFolderOf,
+} from '../../service/installed-services.ts';
+import { readUnitVariables, rootsFilesVariable } from '../../service/jobs/unit-variables.ts';
+import { findAccount, serviceError } from '../../service/machine.ts';
+import { hasTerminal } from '../start/run-cluster.ts';
+import { planNextStart } from './start.ts';
+
+type Launch = QueryResult<'run-launch'>;
+
+/** Of the caller's other variables, a stray DATABASE_URL would choose the database. */
+const terminalNames = ['TERM', 'COLORTERM', 'NO_COLOR'];
+
+export const run = clientCommand({
+  name: 'run',
+  usage: "run '<command>' [options]",
+  summary: "runs a command once, with the app's folder, user and variables",
+  about:
+    "Runs a line of /bin/sh as a job would run, in the version that serves, and exits with its code. The command gets your input and Ctrl-C, but of your variables only those of the terminal. Only root and the app's user may run it. It needs a running cluster or an installed service, which may be stopped.",
+  words: [0, Number.POSITIVE_INFINITY],
+  flags: [{ ...flag('--release <folder>', 'The release of a push, which does not serve yet.'), isHidden: true }],
+  examples: [
+    ["limpet run 'npx knex migrate:latest' && limpet restart", 'migrates the database, and then loads the new code'],
+    ['limpet run sh', 'a shell as the app has it'],
+  ],
+  async run(call) {
+    const line = readRunLine(call);
+    call.screen.progress(null);
+    const caller = { ...call.environment };
+    const [release = null] = call.flags.get('--release') ?? [];
+    const { cwd, env } = await findLaunch(call, release);
+    const isOnTerminal = hasTerminal();
+    const command = new ShellCommand(line, {
+      // A cluster that a person has started may work outside the releases.
+      cwd: release === null || isInside(cwd, release) ? cwd : release,
+      env: {
+        ...env,
+        ...Object.fromEntries(terminalNames.flatMap((one) => (one in caller ? [[one, caller[one]]] : []))),
+      },
+      // If a push or a job has started this process, the command stays among their processes.
+      mark: [caller[groupMarkName] ?? [], createMark()].flat().join('/'),
+      detached: !isOnTerminal,
+      stdio: 'inherit',
+    });
+    // A terminal sends these to the command itself.
+    for (const signal of ['SIGINT', 'SIGQUIT'] as const)
+      process.on(signal, () => isOnTerminal || command.signal(signal));
+    let ending: Promise<unknown> | undefined;
+    for (const signal of ['SIGTERM', 'SIGHUP'] as const)
+      process.on(signal, () => {
+        ending ??= command.end(signal, Number.POSITIVE_INFINITY);
+      });
+    const { code } = await command.exited.catch((error: Error) => {
+      throw usageError(`the command cannot be started in ${cwd}: ${error.message}`);
+    });
+    await ending;
+    return code;
+  },
+});
+
+/** Throws LIMPET_USAGE, also for what is `run` in other tools and `start` here. */
+export function readRunLine({ words, rest }: Pick<Invocation, 'words' | 'rest'>): string {
+  const all = [...words, ...rest];
+  const [first = ''] = all;
+  if (first.trim() === '' || (all.length === 1 && first === '.'))
+    throw usageError("limpet run needs a command, as in limpet run 'node seed.js'. To serve an app, use limpet start");
+  if (!/\s/.test(first) && scriptEndingPattern.test(first))
+    throw usageError(
+      `did you mean limpet start ${shellWord(first)}? To run that file once, use limpet run ${shellWord(`node ${formatCommand(all)}`)}`,
+    );
+  return all.length === 1 ? first : formatCommand(all);
+}
+
+async function findLaunch(call: Invocation, release: string | null): Promise<Launch> {
+  const runDir = await findRunDir(call);
+  const { askCluster, assertOwner, findRunDirectory } = await import('@limpet/supervisor');
+  // The cluster chooses the folder and the variables, so it must not be another user's.
+  assertOwner(findRunDirectory(runDir));
+  const service = readServices().find((one) => one.runDir === runDir);
+  return await askCluster(runDir, 'run-launch', { release }).catch((error: unknown) => {
+    // The service may be stopped or starting, or have a supervisor that is too old for this query.
+    if (service === undefined || !(error instanceof LimpetError)) throw error;
+    return planLaunch(call, service, release);
+  });
+}
+
+/** As the service's next start would have it. */
+async function planLaunch(call: Invocation, service: Service, release: string | null): Promise<Launch> {
+  const account = findAccount(userOf(service));
+  if (account === null || account.uid !== process.getuid?.())
+    throw serviceError(`only root and the user ${userOf(service)} can run a command in ${service.name}: use sudo`);
+  const texts = JSON.parse(call.environment[rootsFilesVariable] ?? '{}');
+  const variables = readUnitVariables(service, account, texts);
+  const folder = realOf(release ?? workingFolderOf(service));
+  if (folder === null) throw serviceError(`the app's folder ${workingFolderOf(service)} is missing`);
+  // A configuration file that is a module sees the variables and the folder of this process.
+  for (const name of Object.keys(process.env)) delete process.env[name];
+  Object.assign(process.env, variables);
+  process.chdir(folder);
+  const config = await planNextStart({ ...call, environment: process.env, folder }, startArguments(service));
+  return (await import('@limpet/supervisor')).planRunLaunch(config, release);
+}

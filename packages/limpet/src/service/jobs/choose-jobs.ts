@@ -1,0 +1,71 @@
+import { parseJobLine } from '@limpet/config';
+import { usageError } from '../../base/line/command.ts';
+import { formatCommand } from '../../base/line/shell-line.ts';
+
+const nameOf = (line: string): string | null => parseJobLine(line).name;
+
+function haveSameWork(one: string, other: string): boolean {
+  const [a, b] = [parseJobLine(one), parseJobLine(other)];
+  return a.schedule === b.schedule && a.command === b.command;
+}
+
+/** The lines as `limpet status` names them after a start. */
+export function withJobNames(lines: readonly string[]): readonly string[] {
+  let number = 0;
+  return lines.map((line) => (nameOf(line) === null ? `j${++number}: ${line}` : line));
+}
+
+/** `text` is a name, or a line with or without its name. */
+function findDropped(lines: readonly string[], text: string): string {
+  const named = withJobNames(lines);
+  const fitting = lines.filter((line, at) => {
+    const name = nameOf(named[at] ?? '');
+    return text === name || (haveSameWork(line, text) && [null, name].includes(nameOf(text)));
+  });
+  const [found, second] = fitting;
+  if (found !== undefined && second === undefined) return found;
+  const flag = formatCommand(['--drop-job', text]);
+  if (found !== undefined) throw usageError(`${flag} fits several jobs: give the name of one`);
+  throw usageError(
+    lines.length === 0
+      ? `${flag} finds no job among the flags that the service keeps. Remove a job of the configuration file there, and run limpet reload`
+      : `${flag} is no job of the service, which has ${formatCommand(named)}`,
+  );
+}
+
+/** The `former` lines of a service, with those of `--job` and without those of `--drop-job`. Throws LIMPET_USAGE. */
+export function chooseJobs(flags: ReadonlyMap<string, readonly string[]>, former: readonly string[]): string[] {
+  const trim = (lines: readonly string[] = []): readonly string[] => lines.map((line) => line.trim());
+  const [before, given] = [trim(former).filter((line) => line !== ''), trim(flags.get('--job'))];
+  if (given.includes('')) throw usageError('--job needs a command. To remove a job, use --drop-job');
+  const dropped = trim(flags.get('--drop-job')).map((text) => findDropped(before, text));
+  const kept = before.filter((line) => !dropped.includes(line));
+  /** The given line for each kept one that it means. A second name for the same command is a second job. */
+  const matches = new Map<string, string>();
+  let added = given;
+  for (const isMeant of [
+    (old: string, line: string): boolean => old === line || (nameOf(line) !== null && nameOf(line) === nameOf(old)),
+    (old: string, line: string): boolean => [nameOf(old), nameOf(line)].includes(null) && haveSameWork(old, line),
+  ])
+    added = added.filter((line) => {
+      const old = kept.find((one) => !matches.has(one) && isMeant(one, line));
+      if (old !== undefined) matches.set(old, nameOf(line) === null ? old : line);
+      return old === undefined;
+    });
+  const doubtful = added.find((line) => nameOf(line) === null);
+  if (doubtful !== undefined && matches.size < kept.length)
+    throw usageError(
+      `${formatCommand(['--job', doubtful])} may be a new job or an edit, because the service has ${formatCommand(withJobNames(before))}. Give it a name, as in ${formatCommand(['--job', `task: ${doubtful}`])}, and remove what it replaces with --drop-job`,
+    );
+  return [...kept.map((line) => matches.get(line) ?? line), ...added];
+}
+
+/** What an install prints about the jobs that the service has now, and about those of its `former` flags that are gone. */
+export function describeJobs(lines: readonly string[], former: readonly string[]): readonly string[] {
+  const isGone = (old: string): boolean =>
+    old.trim() !== '' && !lines.some((line) => line === old || (nameOf(old) === null && haveSameWork(old, line)));
+  return [
+    ...withJobNames(lines).map((line) => `  job    ${line}`),
+    ...former.filter(isGone).map((line) => `  this has removed the job ${line}`),
+  ];
+}

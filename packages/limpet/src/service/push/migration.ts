@@ -1,0 +1,98 @@
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { attempt } from '@limpet/core';
+import { createMark, ProcessGroup, ShellCommand } from '@limpet/transport';
+import { type Invocation, usageError } from '../../base/line/command.ts';
+import { formatCommand } from '../../base/line/shell-line.ts';
+import { besideRelease } from './release-record.ts';
+import type { PushSite } from './site.ts';
+
+/*
+ * A migration that is cut may leave half a schema. So it has a session of its own and writes to a file, and neither a lost connection nor
+ * the end of the hook reaches it. The next push finds its processes by their mark.
+ */
+
+type Say = (line: string) => void;
+
+const pollMs = 200;
+const chunkBytes = 65_536;
+
+const logOf = ({ folder }: PushSite): string => join(folder, 'migration.log');
+const markFileOf = ({ folder }: PushSite): string => join(folder, 'migration.mark');
+
+export const staysMigrated = 'The database stays migrated: Limpet takes no migration back.';
+
+/** Whether the push of this release has run the migration to its end. */
+export const hasMigrated = (release: string): boolean => existsSync(besideRelease('migrated', release));
+
+/** Undefined without `--migrate`. Throws LIMPET_USAGE. */
+export function readMigration({ flags }: Pick<Invocation, 'flags'>): string | undefined {
+  const [line] = flags.get('--migrate') ?? [];
+  // An empty command exits with 0, and may come from a variable that is not set.
+  if (line?.trim() === '') throw usageError('--migrate needs a command');
+  return line;
+}
+
+/** Says so if processes of the last migration live, and returns them all. */
+export function reportMigration(site: PushSite, say: Say): ProcessGroup {
+  const mark = attempt(() => readFileSync(markFileOf(site), 'utf8'), '');
+  const group = new ProcessGroup(null, mark || undefined);
+  const { pids } = group;
+  if (pids.length > 0)
+    say(
+      `The migration of an earlier push still runs, and this push waits for it. Its output is in ${logOf(site)}. To end it, run on the server: kill ${pids.join(' ')}`,
+    );
+  return group;
+}
+
+export async function waitForMigration(site: PushSite, say: Say): Promise<void> {
+  const group = reportMigration(site, say);
+  while (group.pids.length > 0) await sleep(pollMs);
+}
+
+/** Runs the line as `limpet run` does, but in the new release. Returns whether it has succeeded. */
+export async function migrate(site: PushSite, release: string, line: string, say: Say): Promise<boolean> {
+  const status = await site.askStatus(release);
+  // The cluster would refuse the deploy, but only after the migration.
+  if (status === 'unknown' || status?.rollout) {
+    say(`Nothing was deployed: ${status === 'unknown' ? 'the cluster does not answer' : 'a deploy is under way'}.`);
+    return false;
+  }
+  const mark = createMark();
+  writeFileSync(markFileOf(site), mark, { mode: 0o600 });
+  rmSync(logOf(site), { force: true });
+  const log = openSync(logOf(site), 'a+', 0o600);
+  say(`Migrating with: ${line}`);
+  const { file, env } = site.limpetIn(release);
+  const command = new ShellCommand(`exec ${formatCommand([file, 'run', '--release', release, '--', line])}`, {
+    cwd: release,
+    env: { ...site.variablesIn(release), ...env },
+    mark,
+    stdio: ['ignore', log, log],
+  });
+  const { code } = await follow(log, command.exited).finally(() => closeSync(log));
+  if (code !== 0) {
+    say(
+      `Nothing was deployed: the migration has exited with ${code}. What it has changed before that stays. Its output is in ${logOf(site)}. To push without it, run git push -o no-migrate`,
+    );
+    return false;
+  }
+  const marker = besideRelease('migrated', release);
+  mkdirSync(dirname(marker), { recursive: true });
+  writeFileSync(marker, line);
+  return true;
+}
+
+/** Prints what the file gets, until `end`. */
+async function follow<Result>(log: number, end: Promise<Result>): Promise<Result> {
+  for (let position = 0; ;) {
+    const result = await Promise.race([end, sleep(pollMs, null)]);
+    for (let count = 1; count > 0; position += count) {
+      const chunk = Buffer.allocUnsafe(chunkBytes);
+      count = readSync(log, chunk, { position });
+      process.stdout.write(chunk.subarray(0, count));
+    }
+    if (result !== null) return result;
+  }
+}
