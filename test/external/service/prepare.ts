@@ -83,7 +83,7 @@ export async function writeFiles(folder: string): Promise<string> {
   // npm in a host finds all that it installs in this cache.
   const fill =
     'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
-  for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, old: 'former.tgz' }))
+  for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, last: '3.0.0.tgz', old: 'former.tgz' }))
     await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
   // serve is the manual's server for a folder of files.
   await runOnMachine(
