@@ -28,6 +28,7 @@ describe('a line of --job', () => {
     '@daily TZ=UTC report # at night',
     'node -e "a()\nb()"',
     'work \\\n  --fast',
+    'cd a &&\n  work |\n  tee log',
     'rake jobs:work',
     'webhooks: work',
   ])('%j is accepted', (line) => {

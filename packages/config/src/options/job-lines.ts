@@ -27,6 +27,8 @@ const namePattern = /^([a-z][a-z0-9_-]*):(?:\s+|$)/;
 /** A job's name is also that of its log file. */
 const nameLengthMax = 64;
 const quoted = String.raw`"(?:\\.|[^"\\])*"|'[^']*'|\\.`;
+/** The parts in which a line break does not end a command. */
+const continuedPattern = new RegExp(String.raw`${quoted}|(?:&&|\|)\s+`, 'gs');
 const assignment = String.raw`[A-Za-z_]\w*=(?:${quoted}|[^\s"'\\;&|(\x60])*`;
 const assignmentsPattern = new RegExp(String.raw`^(?:${assignment}(?:\s+|$))+`, 's');
 
@@ -91,8 +93,8 @@ function findCommandProblem(command: string): string | null {
 
 function findLineProblem(line: string): string | null {
   const { name, schedule, command } = parseJobLine(line);
-  if (!line.startsWith('#') && /[\r\n]/.test(line.replace(new RegExp(quoted, 'gs'), '')))
-    return 'has several lines: give each job by itself, and join the commands of one job with &&';
+  if (!line.startsWith('#') && /[\r\n]/.test(line.replace(continuedPattern, '')))
+    return 'has several lines: give each job by itself, and join the commands of one job with &&, or put them into a script';
   const problem = schedule === null ? null : findScheduleProblem(schedule, command);
   return (name && findNameProblem(name)) ?? problem ?? findCommandProblem(command);
 }
