@@ -1,7 +1,6 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { attempt } from '@limpet/core';
-import { readTcpSockets, type TcpSocket } from '@limpet/transport';
+import { readProcLink, readProcList, readTcpSockets, type TcpSocket } from '@limpet/transport';
 
 /** A TCP socket of this machine that listens. */
 export interface Listener {
@@ -40,11 +39,10 @@ export function readOpenFiles(pids: readonly number[]): ReadonlySet<string> | nu
   const names = new Set<string>();
   for (const pid of pids) {
     try {
-      for (const fd of readdirSync(`/proc/${pid}/fd`))
-        names.add(attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), ''));
+      for (const fd of readdirSync(`/proc/${pid}/fd`)) names.add(readProcLink(pid, `fd/${fd}`));
     } catch (error) {
       // A process that is just ending belongs to root, too, and has no command line.
-      const isEnding = attempt(() => readFileSync(`/proc/${pid}/cmdline`).length === 0, true);
+      const isEnding = readProcList(pid, 'cmdline').length === 0;
       if ((error as NodeJS.ErrnoException).code === 'EACCES' && !isEnding) return null;
     }
   }

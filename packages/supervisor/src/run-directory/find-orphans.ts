@@ -1,6 +1,5 @@
 import { attempt } from '@limpet/core';
-import { allPids, isDead, readProcStat } from '@limpet/transport';
-import { readText } from '../base/files.ts';
+import { allPids, isDead, readProcStat, readProcVariable } from '@limpet/transport';
 import { isRole, type PreviousProcessTable, type ProcessEntry, readTable } from './process-table.ts';
 import { isCopy, type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
 
@@ -64,11 +63,9 @@ interface RunVariable extends Pick<OrphanedCluster, 'sessionLog' | 'release'> {
 
 /** Reads the process's `LIMPET_RUN`; null if it has none or belongs to another user. */
 export function identityOf(pid: number): RunVariable | null {
-  const variable = readText(`/proc/${pid}/environ`)
-    .split('\0')
-    .find((text) => text.startsWith(`${runVariableName}=`));
+  const variable = readProcVariable(pid, runVariableName);
   if (variable === undefined) return null;
-  const reported: unknown = attempt(() => JSON.parse(variable.slice(runVariableName.length + 1)), null);
+  const reported: unknown = attempt(() => JSON.parse(variable), null);
   const { role, name, incarnation, sockets, sessionLog: log, release } = Object(reported) as Record<string, unknown>;
   if (!isRole(role) || typeof name !== 'string' || typeof incarnation !== 'number') return null;
   const sessionLog = typeof log === 'string' ? log : null;

@@ -1,6 +1,6 @@
 /** The reader of /proc (proc(5)). Where there is none, it finds nothing. */
 
-import { readdirSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
 import { attempt } from '@limpet/core';
 import { readOrNull } from './resources.ts';
 
@@ -58,6 +58,19 @@ export const isGone = ({ state }: ProcStat): boolean => /[ZX]/i.test(state);
 
 /** The main thread is a zombie, gone, or exiting. */
 export const isDead = (stat: ProcStat): boolean => isGone(stat) || (stat.flags & exitingFlag) !== 0;
+
+/** The words of a process's command line, or the `NAME=value` entries that it was started with. Empty if this user may not read them. */
+export const readProcList = (pid: number, file: 'cmdline' | 'environ'): readonly string[] =>
+  (readOrNull(`/proc/${pid}/${file}`)?.match(/[^\0]*\0|[^\0]+/g) ?? []).map((entry) => entry.replace('\0', ''));
+
+export const readProcVariable = (pid: number, name: string): string | undefined =>
+  readProcList(pid, 'environ')
+    .find((entry) => entry.startsWith(`${name}=`))
+    ?.slice(name.length + 1);
+
+/** Where a link such as `cwd`, `exe` or `fd/1` leads. Empty if this user may not read it. */
+export const readProcLink = (pid: number, link: string): string =>
+  attempt(() => readlinkSync(`/proc/${pid}/${link}`), '');
 
 export const allPids = (): readonly number[] =>
   attempt(() => readdirSync('/proc'), [])

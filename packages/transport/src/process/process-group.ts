@@ -1,9 +1,8 @@
 import { spawnSync } from 'node:child_process';
-import { readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { attempt, type ProcessUsage } from '@limpet/core';
 import { platform } from './platform.ts';
-import { allPids, isGone, readProcStat } from './proc.ts';
+import { allPids, isGone, readProcLink, readProcList, readProcStat, readProcVariable } from './proc.ts';
 import { readOrNull } from './resources.ts';
 
 /** What the processes of a group use together. Memory that they share counts for each of them. */
@@ -159,7 +158,7 @@ export class ProcessGroup {
 
   #hasMark(pid: number): boolean {
     if (this.#mark === undefined) return false;
-    const mark = markPattern.exec(readOrNull(`/proc/${pid}/environ`) ?? '')?.[1];
+    const mark = readProcVariable(pid, groupMarkName);
     return mark !== undefined && `${mark}/`.startsWith(`${this.#mark}/`) && !this.#otherMarks.includes(mark);
   }
 
@@ -194,12 +193,10 @@ export class ProcessGroup {
       group,
       cpuMs: cpuMs + childrenCpuMs,
       memoryBytes: Number(/^VmRSS:\s+(\d+)/m.exec(readOrNull(`/proc/${pid}/status`) ?? '')?.[1] ?? 0) * 1024,
-      commandLine: (readOrNull(`/proc/${pid}/cmdline`) ?? '').replaceAll('\0', ' '),
+      commandLine: readProcList(pid, 'cmdline').join(' '),
     }));
   }
 }
-
-const markPattern = new RegExp(`(?:^|\0)${groupMarkName}=([^\0]*)`);
 
 const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
   attempt(() => process.kill(target, signal), false);
@@ -211,9 +208,8 @@ function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
     return !above || ([runnerPattern, shellPattern].some((one) => one.test(above.commandLine)) && isTop(above));
   };
   const top = members.filter(isTop);
-  const fileOf = (pid: number, fd: number): string => attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), '');
-  const pipes = top.map(({ pid }) => fileOf(pid, 1)).filter((name) => name.startsWith('pipe:'));
-  return top.filter(({ pid }) => !pipes.includes(fileOf(pid, 0)));
+  const pipes = top.map(({ pid }) => readProcLink(pid, 'fd/1')).filter((name) => name.startsWith('pipe:'));
+  return top.filter(({ pid }) => !pipes.includes(readProcLink(pid, 'fd/0')));
 }
 
 function askPs(group: number): readonly GroupMember[] {

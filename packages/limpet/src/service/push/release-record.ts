@@ -3,13 +3,13 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  readlinkSync,
   renameSync,
   rmdirSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { allPids, platform, readProcLink } from '@limpet/transport';
 import { isInside, walk } from '../app-files.ts';
 import { statOf } from '../changes.ts';
 import { isOwnLink } from '../shared-files.ts';
@@ -125,13 +125,5 @@ export function pruneRelease(release: string): { readonly folder: string; readon
 }
 
 /** Whether a process works in the release, such as the supervisor or a version that is kept. Without /proc, that cannot be excluded. */
-export function isInUse(release: string): boolean {
-  if (!existsSync('/proc/self')) return true;
-  return readdirSync('/proc').some((pid) => {
-    try {
-      return /^\d+$/.test(pid) && isInside(readlinkSync(`/proc/${pid}/cwd`), release);
-    } catch {
-      return false;
-    }
-  });
-}
+export const isInUse = (release: string): boolean =>
+  !platform.hasProc || allPids().some((pid) => isInside(readProcLink(pid, 'cwd'), release));
