@@ -6,7 +6,7 @@ import { configDefaults, defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { hangMs } from './test/support/wait-until.ts';
 
-// With NODE_EXTRA_CA_CERTS set, Node 20 parses every CA certificate at each start, and the tests start thousands of processes. Only
+// With NODE_EXTRA_CA_CERTS set, Node reads its certificates at each start, and the tests start thousands of processes. Only
 // commands that reach the npm registry get the variable back (`registryEnv` in test/support/command.ts).
 process.env.LIMPET_TEST_REGISTRY_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -63,9 +63,6 @@ const globalSetups: Readonly<Record<string, string>> = {
 /** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
   ...ownParts.map((name) => ({ name, include: [`test/external/${name}/*.test.ts`], isUnit: false, isShared: false })),
-  // Apart, because they cannot run on conda-forge's Node 24. Its nghttp2 ends a whole connection for one malformed stream.
-  { name: 'http2-long', include: ['test/http/http2/*.long.test.ts'] },
-  { name: 'http2', include: ['test/http/http2/*.test.ts'], isShared: true },
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
   { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts', ...findTests('test/http', processWide)] },
   { name: 'http', include: ['test/http/**/*.test.ts'], isShared: true },

@@ -5,9 +5,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { reportCoverage } from './report-coverage.mjs';
 
-const everyday = ['unit', 'isolated', 'mocked', 'cluster', 'http', 'http2', 'more', 'long'].map(
-  (name) => `--project=${name}`,
-);
+const everyday = ['unit', 'isolated', 'mocked', 'cluster', 'http', 'more', 'long'].map((name) => `--project=${name}`);
 const given = process.argv.slice(2).filter((word) => word !== '--add');
 const selection = given.length > 0 ? given : everyday;
 const recorder = join(import.meta.dirname, 'record-coverage.cjs');

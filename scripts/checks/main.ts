@@ -3,11 +3,11 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { delimiter, relative, resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { JsonTestResults } from 'vitest/node';
 import { ciParts, otherParts, type Part } from './parts.ts';
-import { findMissing, findNode, installPrograms } from './programs.ts';
+import { findMissing, installPrograms } from './programs.ts';
 
 /** The limit ends what hangs, not what is slow. */
 const partMsMax = 3 * 60 * 60_000;
@@ -52,20 +52,17 @@ function readVitestReport(path: string): PartResult {
 }
 
 async function runPart(name: string, part: Part): Promise<PartResult> {
-  const { command, isVitest, needs = [], probe, node } = part;
+  const { command, isVitest, needs = [], probe } = part;
   const probed = probe === undefined ? null : spawnSync('bash', ['-c', probe], { encoding: 'utf8' });
   if (probed !== null && probed.status !== 0)
     return { passed: 0, failures: [], skipped: (probed.stdout + probed.stderr).trim() };
   const missing = findMissing(needs);
   if (missing.length > 0) return failed(`not run: install ${missing.join(', ')} (names of Debian)`);
-  const isOwnNode = node === undefined || node === Number.parseInt(process.versions.node, 10);
-  const nodeFolder = isOwnNode ? undefined : findNode(node);
-  if (nodeFolder === null) return failed(`not run: Node ${node} could not be downloaded`);
   const report = `${out}/${name}.json`;
   rmSync(report, { force: true });
   const line = isVitest ? `${command} --reporter=default --reporter=json --outputFile.json='${report}'` : command;
   const child = spawn('bash', ['-c', line], {
-    env: { ...process.env, OUT: '.ci/out', PATH: [nodeFolder ?? [], process.env['PATH']].flat().join(delimiter) },
+    env: { ...process.env, OUT: '.ci/out' },
     stdio: ['ignore', 'inherit', 'inherit'],
     timeout: partMsMax,
   });
@@ -104,18 +101,20 @@ for (const [name, part] of chosen) {
   const began = process.uptime();
   console.log(`\n=== ${name}: ${part.about} (at ${Math.round(began)} s)`);
   results.push({ ...(await runPart(name, part)), name, seconds: process.uptime() - began });
+  console.log(`=== ${name} took ${Math.round(process.uptime() - began)} s`);
 }
 const timedFiles = results.flatMap(({ name, files = [] }) => files.map((file) => ({ ...file, name })));
 if (timedFiles.length > 0) console.log('\n=== the slowest files');
 for (const { name, seconds, path } of timedFiles.sort((a, b) => b.seconds - a.seconds).slice(0, slowestMax))
   console.log(`${name.padEnd(14)}${seconds.toFixed(0).padStart(5)} s  ${path}`);
-console.log(`\n=== sum, after ${Math.round(process.uptime())} s`);
+console.log('\n=== the parts');
 for (const { name, seconds, passed, failures, skipped } of results) {
   const outcome =
     skipped === undefined ? `${failures.length > 0 ? 'FAILED' : 'ok'} (${passed})` : `SKIPPED: ${skipped}`;
   console.log(`${name.padEnd(14)}${seconds.toFixed(0).padStart(5)} s  ${outcome}`);
   for (const failure of failures) console.log(`  failed: ${failure}`);
 }
+console.log(`${'total'.padEnd(14)}${process.uptime().toFixed(0).padStart(5)} s`);
 const failures = results.flatMap((result) => result.failures).length;
 const skipped = results.filter((result) => result.skipped !== undefined).map(({ name }) => `, ${name} skipped`);
 console.log(`${results.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures} failed${skipped.join('')}`);

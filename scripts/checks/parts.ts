@@ -10,12 +10,7 @@ export interface Part {
   readonly needs?: readonly Program[];
   /** A line for bash. If it fails, this machine cannot run the part, which is skipped with that output as the reason. */
   readonly probe?: string;
-  /** The Node that is first in PATH: the latest of a major version, or an exact version. Default: the Node that runs the checks. */
-  readonly node?: number | string;
 }
-
-/** The oldest Node that the README names, and the one that people deploy. */
-const [oldestNode, deployedNode] = [20, 24];
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
@@ -24,31 +19,11 @@ const project = (name: string, about: string, needs: readonly Program[] = []): P
   command: `${vitest} --project ${name}`,
   isVitest: true,
   needs,
-  node: deployedNode,
 });
 
-/** A project that installs packages, with the machine's own Node and npm. */
-const withRegistry = (name: string, about: string, needs: readonly Program[] = []): Part => ({
-  about: `${about}; needs the npm registry`,
-  command: `${vitest} --project ${name}`,
-  isVitest: true,
-  needs,
-});
-
-/** The tests that depend on the version of Node, because Limpet hooks into its loaders and servers. Four seeds draw every generated act. */
-const nodeTests = [
-  'test/failover/kills.test.ts',
-  'test/compatibility/node-versions/',
-  'test/compatibility/parity/*.test.ts',
-  'test/compatibility/parity/generated/*.more.test.ts',
-].join(' ');
-
-const onNode = (node: number | string, projects = ''): Part => ({
-  about: `kills, starts and unchanged apps on Node ${node}`,
-  command: `${vitest} ${projects} ${nodeTests}`,
-  isVitest: true,
-  node,
-});
+/** A project that installs packages. */
+const withRegistry = (name: string, about: string, needs: readonly Program[] = []): Part =>
+  project(name, `${about}; needs the npm registry`, needs);
 
 /** What `.ci/run` runs. */
 export const ciParts: Readonly<Record<string, Part>> = {
@@ -60,12 +35,6 @@ export const ciParts: Readonly<Record<string, Part>> = {
   types: { about: 'the type checker', command: 'npm run --silent typecheck' },
   unused: { about: 'files, exports and class members that nothing uses', command: 'npm run --silent unused' },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200' },
-  http2: {
-    about: `hostile HTTP/2 on Node ${oldestNode}`,
-    command: `${vitest} --project http2`,
-    isVitest: true,
-    node: oldestNode,
-  },
   readme: {
     about: 'npm start, kill, session and stop, on ports 8080 and 9090',
     command: 'bash scripts/checks/readme.sh',
@@ -74,19 +43,10 @@ export const ciParts: Readonly<Record<string, Part>> = {
     about: 'the quick start and a test of a cluster, under the imitation of macOS',
     command: `export NODE_OPTIONS="--require=\\"$PWD/test/fixtures/platforms/as-macos.cjs\\"" && bash scripts/checks/readme.sh && ${vitest} --project cluster test/failover/supervisor/`,
     isVitest: true,
-    node: deployedNode,
   },
-  test: { about: `npm test on Node ${oldestNode}`, command: 'npm test --', isVitest: true, node: oldestNode },
-  'worker-24': {
-    about: "the worker's units, which hook into Node, on Node 24",
-    command: `${vitest} --project unit --project isolated --project mocked packages/worker/`,
-    isVitest: true,
-    node: 24,
-  },
-  more: project('more --project http', 'kills, stops, deploys, pushes, unchanged apps, Redis and hostile HTTP', [
-    'redis-server',
-    'memcached',
-  ]),
+  test: { about: 'npm test', command: 'npm test --', isVitest: true },
+  http: project('http', 'the duties of a proxy, and hostile HTTP'),
+  more: project('more', 'kills, stops, deploys, pushes, unchanged apps and Redis', ['redis-server', 'memcached']),
 };
 
 /** What `npm run test:all` runs. */
@@ -109,8 +69,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     needs: ['nginx', 'haproxy'],
   },
   systemd: {
-    about: 'the pages for production and deploys, on a booted Debian; needs root and the npm registry',
-    // A host gets a copy of `node`, which conda-forge's does not survive.
+    about: 'the pages for production and deploys, on a booted Debian; needs root, micromamba and the npm registry',
     command: `${vitest} --project service`,
     isVitest: true,
     needs: ['debootstrap', 'chromium', 'redis-server'],
@@ -135,26 +94,15 @@ export const otherParts: Readonly<Record<string, Part>> = {
     about: 'the retries in the careful lane',
     command: `LIMPET_LANE=careful ${vitest} test/failover/retries/`,
     isVitest: true,
-    node: deployedNode,
   },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
     command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} packages/balancer/src/http2/ test/http/http2/ test/http/streams/generated-bodies`,
     isVitest: true,
-    node: oldestNode,
   },
-  'test-24': project('unit --project isolated --project mocked --project cluster', 'the tests of npm test on Node 24'),
-  // npm test runs the other projects on this Node.
-  'node-20': onNode(oldestNode, '--project more --project long'),
-  // The oldest Node 22 that the README admits has no `require` of ES modules, which Node 20.19 has.
-  'node-22.3': onNode('22.3.0'),
-  'node-22': onNode(22),
-  'node-26': onNode(26),
-  // Apart, because the generated tests of `nodeTests` would read the number of cases as a number of seeds.
-  'http-26': {
-    about: 'HTTP in the careful lane on Node 26',
+  'careful-http': {
+    about: 'HTTP in the careful lane',
     command: `LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 ${vitest} $(find test/http -name '*.test.ts' ! -path '*/streams/*.long.*')`,
     isVitest: true,
-    node: 26,
   },
 };

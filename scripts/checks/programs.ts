@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
-import { delimiter, join, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
 
 /** The programs that checks need beside Node: their Debian package, and their file if they have no command. */
 const programs = {
@@ -26,9 +26,6 @@ export type Program = keyof typeof programs;
 const hasCommand = (name: string): boolean =>
   (process.env['PATH'] ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
 
-const succeeds = (line: string, cwd = '.'): boolean =>
-  spawnSync('bash', ['-c', line], { cwd, stdio: 'inherit', timeout: 600_000 }).status === 0;
-
 /** The Debian packages of those programs that are not installed. */
 export const findMissing = (needs: readonly Program[]): readonly string[] =>
   [...new Set(needs)].flatMap((name) => {
@@ -42,26 +39,6 @@ export function installPrograms(needs: readonly Program[]): void {
   if (missing === '') return;
   console.log(`missing programs: ${missing}`);
   if (process.getuid?.() !== 0 || !hasCommand('apt-get')) return;
-  succeeds(
-    `export DEBIAN_FRONTEND=noninteractive RUNLEVEL=1; apt-get -qq update && apt-get -qq install -y --no-install-recommends ${missing}`,
-  );
-}
-
-/**
- * The folder with the `node` of this major or exact version, which is downloaded once; null if that fails. The build of conda-forge is
- * preferred. It lacks some exact versions, and its Node 26 has another nghttp2 than Node's own, which ends a whole connection for one malformed stream.
- */
-export function findNode(version: number | string): string | null {
-  const folder = resolve(`node_modules/.cache/node-${version}`);
-  const bin = join(folder, 'bin');
-  if (existsSync(join(bin, 'node'))) return bin;
-  rmSync(folder, { recursive: true, force: true });
-  if (typeof version === 'number' && version < 26 && hasCommand('micromamba')) {
-    succeeds(`micromamba create --yes --quiet --prefix '${folder}' --channel conda-forge nodejs=${version}`);
-  } else {
-    mkdirSync(folder, { recursive: true });
-    const name = `node-${process.platform}-${process.arch}@${version === 26 ? '26.15.1' : version}`;
-    succeeds(`tar -xzf "$(npm pack --silent ${name})" --strip-components=1`, folder);
-  }
-  return existsSync(join(bin, 'node')) ? bin : null;
+  const line = `export DEBIAN_FRONTEND=noninteractive RUNLEVEL=1; apt-get -qq update && apt-get -qq install -y --no-install-recommends ${missing}`;
+  spawnSync('bash', ['-c', line], { stdio: 'inherit', timeout: 600_000 });
 }

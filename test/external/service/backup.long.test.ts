@@ -8,7 +8,7 @@ import { appAt } from './app.ts';
 import { debian13, TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';
 
-/* The backup and the restore of production.md as they stand there. The second host is a fresh Debian 13 with its own Node. */
+/* The backup and the restore of production.md as they stand there. The second host is a fresh Debian 13. */
 
 const commandsOf = (heading: string): readonly string[] =>
   commandBlocks.find((one) => one.page === 'docs/production.md' && one.heading === heading)?.commands ?? [];

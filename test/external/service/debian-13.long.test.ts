@@ -3,7 +3,7 @@ import { appAt } from './app.ts';
 import { debian13, TestHost } from './host.ts';
 import { setupMs } from './prepare.ts';
 
-/* Root's commands with a Node that cannot change its user, and with one from nodejs.org. */
+/* Root's commands on Debian 13, with a Node outside the system's folders. */
 
 const host = new TestHost();
 beforeAll(async () => {
@@ -13,14 +13,8 @@ beforeAll(async () => {
 }, setupMs);
 afterAll(() => host.remove(), setupMs);
 
-test("Debian's Node refuses to change its user", async () => {
-  expect((await host.attempt("/usr/bin/node -e 'process.seteuid(1)'")).stderr).toContain('seteuid() disabled');
-});
-
-describe.each([
-  ['/usr/bin', 'debian', 8100],
-  ['/opt/node/bin', 'official', 8110],
-])('root with %s/node', (bin, name, port) => {
+describe('root with a Node in /opt', () => {
+  const [bin, name, port] = ['/opt/node/bin', 'official', 8110];
   const app = appAt(host, `/srv/${name}`, port);
   const withNode = (lines: string): string => `PATH=${bin}:$PATH\n${lines}`;
   const limpet = `node /srv/${name}/node_modules/limpet/bin/limpet.js`;

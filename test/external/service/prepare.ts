@@ -61,6 +61,15 @@ export function imageOf(suite: string): Promise<string> {
   return cached(`test-host-${suite}${digest}.tar`, '"$1" image "$file" "$2"', tmpdir(), hostScript, suite);
 }
 
+/** The folder of conda-forge's build of a Node on which earlier releases run. */
+export const olderNodeOf = (major: number): Promise<string> =>
+  cached(
+    `node-${major}`,
+    'rm -rf "$file.new" && micromamba create --yes --quiet --prefix "$file.new" --channel conda-forge "nodejs=$1" && mv "$file.new" "$file"',
+    tmpdir(),
+    String(major),
+  );
+
 const buildRelease = (folder: string, commit: string): Promise<string> =>
   cached(
     `limpet-${commit}.tgz`,

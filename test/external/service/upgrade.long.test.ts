@@ -1,14 +1,13 @@
-import { cpSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ask } from '../../../packages/session/testing/redis-groups.ts';
 import { startRedis } from '../../../packages/session/testing/server.ts';
-import { findNode } from '../../../scripts/checks/programs.ts';
 import { hangMs, waitUntil } from '../../support/wait-until.ts';
 import { appAt } from './app.ts';
 import { acceptTerms, outside, renew, startAuthority } from './authority.ts';
 import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
-import { queuePackages, setupMs, tarballName, version } from './prepare.ts';
+import { olderNodeOf, queuePackages, runOnMachine, setupMs, tarballName, version } from './prepare.ts';
 
 /* `limpet upgrade`. The services begin with 2.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
@@ -16,11 +15,11 @@ const host = new TestHost();
 const former = '/srv/2.0.0.tgz';
 const installNew = `npm install /srv/shop/${tarballName}`;
 const ownNode = process.versions.node;
-const otherNode = ownNode.startsWith('24.') ? '22.3.0' : '24.16.0';
 
 /** As a package manager does. */
 const installNode = (file: string): Promise<string> =>
-  host.run(`cp ${file} /usr/bin/node.new\nmv /usr/bin/node.new /usr/bin/node`);
+  host.run(`cp -P ${file} /usr/bin/node.new
+mv /usr/bin/node.new /usr/bin/node`);
 const pidsOf = async (name: string): Promise<readonly string[]> =>
   (await host.run(`cat /sys/fs/cgroup/system.slice/${name}.service/cgroup.procs`)).split('\n').sort();
 
@@ -40,7 +39,6 @@ beforeAll(async () => {
   await host.boot();
   await host.run('apt-get install -y certbot git');
   host.addOwnNode('/srv/own-node');
-  cpSync(`${findNode(otherNode)}/node`, host.pathOf('/srv/other-node'));
 }, setupMs);
 afterAll(() => host.remove(), setupMs);
 
@@ -166,30 +164,16 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('second 2');
   });
 
-  test('changes to another major version of Node in a second upgrade', async () => {
-    await installNode('/srv/other-node');
-    await underLoad(async () => {
-      const { status } = JSON.parse(await upgrade('orders', '--json'));
-      expect(status.upgrade).toEqual({
-        from: `Limpet ${version} on Node ${ownNode}`,
-        to: `Limpet ${version} on Node ${otherNode}`,
-        step: 'done',
-      });
-    });
-    for (const pid of await pidsOf('orders')) await host.run(`cmp /proc/${pid}/exe /srv/other-node`);
-    expect(await orders.get('/')).toBe('second 3');
-  });
-
   test('then survives a kill, goes back to its previous release, takes a push, and reboots', async () => {
     const { versions } = JSON.parse(await orders.run('limpet status --json'));
     for (const node of versions[0].nodes) await orders.run(`limpet kill ${node}`);
-    expect(await orders.get('/')).toBe('second 4');
+    expect(await orders.get('/')).toBe('second 3');
     await orders.run('limpet rollback --previous');
-    expect(await orders.get('/')).toBe('visit 5');
+    expect(await orders.get('/')).toBe('visit 4');
     expect(await orders.push(say('third'))).toContain('serves all users');
-    expect(await orders.get('/')).toBe('third 6');
+    expect(await orders.get('/')).toBe('third 5');
     await host.reboot();
-    expect(await orders.get('/')).toBe('third 7');
+    expect(await orders.get('/')).toBe('third 6');
   });
 
   test('refuses an upgrade while a push builds, and lets that push finish', async () => {
@@ -199,9 +183,68 @@ describe('a service with pushes and one balancer', () => {
     const said = await orders.refusal('limpet upgrade').finally(() => host.run(`rm ${sign}`));
     expect(said).toContain('a push or a rollback is under way');
     expect(await push).toContain('serves all users');
-    expect(await orders.get('/')).toBe('third 8');
-    await installNode('/srv/own-node');
+    expect(await orders.get('/')).toBe('third 7');
     await orders.run('limpet service uninstall');
+  });
+});
+
+describe('a service of 3.0.0 on an older Node', () => {
+  const needsNode = /needs Node 26 or later, and this is 2[24]\.\S+ Install Node 26/;
+
+  /** Puts that Node in the place of the host's until the test ends, and returns its version. */
+  async function installOlderNode(major: number): Promise<string> {
+    const folder = `/opt/node-${major}`;
+    await runOnMachine('cp -aT "$1" "$2"', '/', await olderNodeOf(major), host.pathOf(folder));
+    await host.run(`ln -sf ${folder}/bin/node /srv/node-${major}`);
+    onTestFinished(async () => void (await installNode('/srv/own-node')));
+    await installNode(`/srv/node-${major}`);
+    return await host.run('node -p process.versions.node');
+  }
+
+  test('refuses a push of this Limpet on Node 24, and takes it after an upgrade to Node 26', async () => {
+    const books = appAt(host, '/srv/books', 8180);
+    const olderNode = await installOlderNode(24);
+    await books.create('/srv/3.0.0.tgz');
+    await books.run(`${books.install.replace('--nodes 1', '--nodes 2')} --git`);
+    expect(await books.get('/')).toBe('visit 1');
+    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
+    const refused = await books.push(newLimpet).catch(String);
+    expect(refused).toMatch(needsNode);
+    expect(refused).toContain('Nothing was deployed');
+    await host.run('systemctl restart books');
+    expect(await books.get('/')).toBe('visit 2');
+
+    await installNode('/srv/own-node');
+    await host.underLoad('http://127.0.0.1:8180/', async () => {
+      expect(await upgrade('books')).toContain(`on Node ${olderNode} to Limpet 3.0.0 on Node ${ownNode}`);
+      expect(await books.push('true')).toContain('serves all users');
+      expect(await upgrade('books')).toContain(`to Limpet ${version} on Node ${ownNode}`);
+    });
+    expect(await books.get('/')).toBe('visit 3');
+    await books.run('limpet service uninstall');
+  });
+
+  test.each([
+    ['an upgrade', 24, 'maps', 8190],
+    ['a restart', 22, 'menus', 8200],
+  ])('changes Limpet and Node at once in %s from Node %i, and not Limpet alone', async (step, major, name, port) => {
+    const app = appAt(host, `/srv/${name}`, port);
+    await installOlderNode(major);
+    await app.create('/srv/3.0.0.tgz');
+    await app.run(app.install.replace('--nodes 1', '--nodes 2'));
+    expect(await app.get('/')).toBe('visit 1');
+    const pids = await pidsOf(name);
+    await app.run(installNew);
+    for (const command of ['limpet upgrade', 'npx limpet service install'])
+      expect(await app.refusal(command, 2)).toMatch(needsNode);
+    expect([await pidsOf(name), await app.get('/')]).toEqual([pids, 'visit 2']);
+
+    await installNode('/srv/own-node');
+    if (step === 'a restart') await host.run(`systemctl restart ${name}`);
+    else await host.underLoad(`http://127.0.0.1:${port}/`, () => upgrade(name));
+    for (const pid of await pidsOf(name)) await host.run(`cmp /proc/${pid}/exe /srv/own-node`);
+    expect(await app.get('/')).toBe('visit 3');
+    await app.run('limpet service uninstall');
   });
 });
 

@@ -2,16 +2,7 @@ import { chownSync, existsSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { type Changes, statOf } from './changes.ts';
 import { type Service, stateFolderOf, userOf } from './installed-services.ts';
-import {
-  type Account,
-  asUser,
-  endUserProcesses,
-  findAccount,
-  runProgram,
-  serviceError,
-  tryProgram,
-  tryProgramAs,
-} from './machine.ts';
+import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram, tryProgramAs } from './machine.ts';
 
 /* The user as whom a service runs: a system user that Limpet makes, or an existing login. */
 
@@ -22,17 +13,12 @@ const shellTimeoutMs = 20_000;
 
 export const isLogin = ({ uid }: Account): boolean => uid === 0 || uid >= personUidMin;
 
-function changeUser(words: readonly string[]): void {
-  endUserProcesses();
-  runProgram(words);
-}
-
 /** Makes the user and the service's own folder if they are missing. */
 export function prepareAccount(service: Service, changes: Changes): Account {
   const [name, state] = [userOf(service), stateFolderOf(service.name)];
   if (findAccount(name) === null) {
     runProgram(['useradd', '--system', '--user-group', '-d', state, '-s', '/usr/sbin/nologin', name]);
-    changes.onUndo(() => changeUser(['userdel', name]));
+    changes.onUndo(() => runProgram(['userdel', name]));
     changes.say(`made the user ${name}, and ${state} for its data`);
   }
   const account = findAccount(name);
@@ -62,8 +48,8 @@ export function allowPushes(service: Service, account: Account, changes: Changes
   const isHomeless = lacksHome(service, account);
   if (!isHomeless && !/(?:nologin|false)$/.test(shell)) return;
   const gitShell = runProgram(['sh', '-c', 'command -v git-shell']);
-  changeUser(['usermod', '--shell', gitShell, ...(isHomeless ? ['--home', stateFolderOf(service.name)] : []), name]);
-  changes.onUndo(() => changeUser(['usermod', '--shell', shell, ...(isHomeless ? ['--home', home] : []), name]));
+  runProgram(['usermod', '--shell', gitShell, ...(isHomeless ? ['--home', stateFolderOf(service.name)] : []), name]);
+  changes.onUndo(() => runProgram(['usermod', '--shell', shell, ...(isHomeless ? ['--home', home] : []), name]));
 }
 
 /** The first file in which sshd looks for the user's keys. */

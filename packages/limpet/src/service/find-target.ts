@@ -22,7 +22,7 @@ import {
   userOf,
   whichService,
 } from './installed-services.ts';
-import { type Account, accountOf, canChangeUser, findAccount, isRoot, serviceError } from './machine.ts';
+import { type Account, accountOf, findAccount, isRoot, serviceError } from './machine.ts';
 
 /* Decides which cluster a command is about, and as which user it runs. It loads no file of another user to find that out. */
 
@@ -31,7 +31,7 @@ export type Target =
   | { readonly kind: 'here'; readonly call: Invocation; readonly account?: Account }
   /** The service's Limpet runs it for the service's cluster. */
   | { readonly kind: 'service'; readonly service: Service }
-  /** A process of the user runs it, because it loads files of that user, or because this process cannot become that user. */
+  /** A process of the user runs it, because it loads files of that user, or runs a program as that user. */
   | { readonly kind: 'user'; readonly account: Account; readonly service?: Service; readonly runDir?: string };
 
 function statOrNull(path: string, stat: (path: string) => Stats = lstatSync): Stats | null {
@@ -96,8 +96,7 @@ function targetOfRunDir(typed: Invocation, runDir: string): Target {
   if (stat === null) throw noCluster(call, runDir);
   const uid = stat.uid || statOrNull(runDir, statSync)?.uid;
   const account = findOwningService(runDir)?.account ?? (uid ? accountOf(uid) : undefined);
-  if (account === undefined) return { kind: 'here', call };
-  return canChangeUser() ? { kind: 'here', call, account } : { kind: 'user', account, runDir };
+  return { kind: 'here', call, ...(account && { account }) };
 }
 
 /** Why this user does not use the file, or null. In the working directory, everybody uses root's files too. */

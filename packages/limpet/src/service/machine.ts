@@ -3,7 +3,6 @@ import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../base/line/shell-line.ts';
 import { messageOf } from '../base/terminal/units.ts';
-import { FileCallRedirect } from './user-process.ts';
 
 export interface Account {
   readonly uid: number;
@@ -45,46 +44,19 @@ export function assertSystemd(remedy = 'use sudo'): void {
 /** The user as whom `asUser` works now. */
 let actor: Account | null = null;
 
-/** Stands in for a change of user, on a Node that cannot make one. Null until that is needed. */
-let redirect: FileCallRedirect | null = null;
-
-/** False for a Node 20 that is linked to the system's libuv. */
-export function canChangeUser(): boolean {
-  try {
-    process.seteuid?.(process.geteuid?.() ?? 0);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Call it before userdel and usermod, which refuse a user who has a process. */
-export function endUserProcesses(): void {
-  redirect?.endProcesses();
-}
-
 /** Null stands for root. */
 function switchTo(account: Account | null): void {
-  if (redirect === null && !canChangeUser()) redirect = new FileCallRedirect({ PATH: systemPath });
-  if (redirect === null) setEffectiveUser(account);
-  else redirect.sendTo(account);
-  actor = account;
-}
-
-function setEffectiveUser(account: Account | null): void {
   // Only root may set the groups.
   process.seteuid?.(0);
   process.setgroups?.(account?.groups ?? [0]);
   process.setegid?.(account?.gid ?? 0);
   process.seteuid?.(account?.uid ?? 0);
+  actor = account;
 }
-
-/** The user whose rights the calls of node:fs have now. */
-export const actingUid = (): number | undefined => actor?.uid ?? process.geteuid?.();
 
 /**
  * Works with files and runs programs with only the rights of a user, so that a link among that user's files cannot mislead root. `act` may
- * use `tryProgram`, and the synchronous functions of node:fs without callbacks.
+ * use `tryProgram`, and must be synchronous.
  */
 export function asUser<Result>(account: Account | null, act: () => Result): Result {
   const before = actor;
@@ -103,7 +75,7 @@ export function keepUser<Args extends unknown[]>(step: (...args: Args) => unknow
   return (...args) => asUser(account, () => step(...args));
 }
 
-/** Gives up root's rights for good. Ask `canChangeUser` first. */
+/** Gives up root's rights for good. */
 export function becomeUser({ uid, gid, groups }: Account): void {
   process.setgroups?.(groups);
   process.setgid?.(gid);

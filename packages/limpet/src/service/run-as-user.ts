@@ -11,16 +11,7 @@ import type { Target } from './find-target.ts';
 import { type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
 import { spawnOffTerminal } from './jobs/own-terminal.ts';
 import { readRootsFiles, rootsFilesVariable } from './jobs/unit-variables.ts';
-import {
-  becomeUser,
-  canChangeUser,
-  commandAs,
-  findAccount,
-  isRoot,
-  serviceError,
-  systemPath,
-  variablesOf,
-} from './machine.ts';
+import { becomeUser, commandAs, findAccount, isRoot, serviceError, systemPath, variablesOf } from './machine.ts';
 import { adviseInstall, findUpgradeWarnings } from './upgrade-advice.ts';
 
 /** The other variables of root's shell may hold its credentials. */
@@ -43,8 +34,7 @@ export async function runAsUser(
   const isDropped = account !== undefined && account.uid !== 0;
   // The command of `limpet run` reads the terminal, so this process stays root's and stands between them.
   const isOffTerminal = isDropped && verb === 'run';
-  const needsSetpriv = isOffTerminal || (isDropped && !canChangeUser());
-  if (isDropped && !needsSetpriv) becomeUser(account);
+  if (isDropped && !isOffTerminal) becomeUser(account);
   const passed = Object.fromEntries(Object.entries(process.env).filter(([name]) => passedPattern.test(name)));
   const env = isDropped ? { ...passed, ...variablesOf(account) } : process.env;
   // Like a push, the way back must not depend on the current release, whose Limpet may be older or broken.
@@ -54,12 +44,12 @@ export async function runAsUser(
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
   const checked = target.kind === 'service' && verb === 'check' ? target.service : null;
   const given = checked === null ? [] : startArguments({ start: { ...checked.start, rest: [] } });
-  if (needsSetpriv && !may(account, '-r', command))
+  if (isOffTerminal && !may(account, '-r', command))
     throw serviceError(`the user ${account.name} cannot read ${command}: run a Limpet that all users can read`);
   const words = [service?.node ?? process.execPath, '--', command, verb, ...given, ...others];
   const cwd = checked === null ? undefined : workingFolderOf(checked);
   const runDir = target.kind === 'service' ? target.service.runDir : target.runDir;
-  const [file = '', ...args] = needsSetpriv ? commandAs(account, words, cwd) : words;
+  const [file = '', ...args] = isOffTerminal ? commandAs(account, words, cwd) : words;
   const variables = {
     ...env,
     ...(runDir !== undefined && { LIMPET_RUN_DIR: runDir }),
@@ -69,7 +59,7 @@ export async function runAsUser(
   const child = isOffTerminal
     ? spawnOffTerminal([file, ...args], variables)
     : spawn(file, args, {
-        cwd: needsSetpriv ? undefined : cwd,
+        cwd,
         stdio: testRunner ? ['inherit', 'inherit', 'inherit', 'pipe'] : 'inherit',
         // In root's session, the user's code could type commands into root's terminal with TIOCSTI.
         detached: isDropped,

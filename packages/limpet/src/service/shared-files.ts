@@ -3,7 +3,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings } from './app-files.ts';
 import { type Changes, readPresent, realOf, statOf } from './changes.ts';
 import { isDatabaseFolder, isSqlite, plainUploadsPattern } from './file-kinds.ts';
-import { actingUid, runProgram, serviceError, tryProgram } from './machine.ts';
+import { runProgram, serviceError, tryProgram } from './machine.ts';
 
 /*
  * Each release has a link to a shared path in `shared/` of the service's own folder. Data lives there. For a file that people edit, such as
@@ -161,7 +161,7 @@ export class SharedFiles {
 
   /** The user cannot move or write what root has put into a release, but can replace it with a copy. */
   #adopt(own: string): void {
-    const isForeign = ['!', '-type', 'l', '!', '-uid', String(actingUid())];
+    const isForeign = ['!', '-type', 'l', '!', '-uid', String(process.geteuid?.())];
     if (tryProgram(['find', own, ...isForeign, '-print', '-quit']).output === '') return;
     const copy = `${own}.copied-by-limpet-${process.pid}`;
     this.#changes.onUndo(() => rmSync(copy, { recursive: true, force: true }));
