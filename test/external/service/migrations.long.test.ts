@@ -131,17 +131,17 @@ describe('limpet run', () => {
 });
 
 describe('a push with --migrate', () => {
-  let last: string[] = [];
+  let last = '';
   /** The lines that give the release its name, and a migration with this SQL, which first waits while /run/hold exists. */
   function change(name: string, sql = `create table ${name} (id)`): string {
     const wait = `migrations.RunPython(lambda *_: os.system('echo at ${name}; while [ -e /run/hold ]; do sleep 0.1; done'))`;
     host.write(
       '/srv/next.py',
       `import os\nfrom django.db import migrations\nclass Migration(migrations.Migration):
-    dependencies = ${JSON.stringify(last.map((one) => ['shelf', one]))}
+    dependencies = [${last && `('shelf', '${last}')`}]
     operations = [${wait}, migrations.RunSQL('${sql}')]\n`,
     );
-    last = [name];
+    last = name;
     return `cp /srv/next.py shelf/migrations/${name}.py\necho ${name} >release`;
   }
 
@@ -162,7 +162,7 @@ describe('a push with --migrate', () => {
     expect(await app.push('true', 'main', '-o no-migrate')).toContain('serves all users');
     expect(await app.get('/')).toBe('b: a');
     expect(await app.run('limpet rollback --previous')).not.toContain('stays migrated');
-    last = ['a'];
+    last = 'a';
   });
 
   test('says that the database stays migrated if the deploy fails, or is taken back', async () => {
@@ -172,6 +172,14 @@ describe('a push with --migrate', () => {
     await app.push(`${change('c')}\ncp /srv/books/books/wsgi.py books/`);
     expect(await app.run('limpet rollback --previous')).toContain('The database stays migrated');
     expect(await app.get('/')).toBe('a: a b c');
+  });
+
+  test('comes before the test, and is named by a quick rollback too', async () => {
+    await app.run("limpet service install --keep-old 1h --test 'curl -fsS $BASE_URL | grep -w t && test ! -e broken'");
+    expect(await app.push(`${change('t')}\ntouch broken`)).toMatch(/t: a b c t.*test has failed.*stays migrated/s);
+    expect(await app.push('rm broken')).toContain('serves each page load');
+    expect(await app.run('limpet rollback')).toContain('stays migrated');
+    await app.run('limpet service install --keep-old 0s --no-test');
   });
 
   test('goes on migrating when git and the hook are killed, and the next push waits for that', async () => {
@@ -184,23 +192,25 @@ describe('a push with --migrate', () => {
     await findHook();
     await host.run('rm /run/hold');
     expect(await second).toMatch(/still runs, and this push waits.*kill \d+.*Applying shelf\.e.*serves all users/s);
-    expect(await app.get('/')).toBe('e: a b c d e');
+    expect(await app.get('/')).toBe('e: a b c d e t');
   });
 
   test('migrates while the service is stopped', async () => {
     await host.run('systemctl stop books');
     expect(await app.push(change('f'))).toMatch(/Applying shelf\.f.*from the next start on/s);
     await host.run('systemctl start books');
-    expect(await app.get('/')).toBe('f: a b c d e f');
+    expect(await app.get('/')).toBe('f: a b c d e f t');
   });
 
   test('is the only thing that migrates: a reboot does not, nor a push after --no-migrate', async () => {
     await app.push(change('g'), 'main', '-o no-migrate');
+    await host.run('limpet drain dump');
     await host.reboot();
-    expect(await app.get('/')).toBe('g: a b c d e f');
+    expect(await app.get('/')).toBe('g: a b c d e f t');
+    expect(await host.run('limpet status')).toMatch(/^dump .* drained /m);
     await app.run('limpet service install --no-migrate');
     expect(await app.push('true')).not.toContain('Migrating');
     await app.run("limpet run 'python3 manage.py migrate' && limpet restart");
-    expect(await app.get('/')).toBe('g: a b c d e f g');
+    expect(await app.get('/')).toBe('g: a b c d e f g t');
   });
 });
