@@ -98,7 +98,9 @@ describe('an app whose sessions are not kept', () => {
     await waitUntil(
       async () => (await count(new Client(cluster.url))) && cluster.output().includes('of its own (auth)'),
     );
-    expect(await operate(cluster, 'kill', 'n1')).toMatch(/^ +the app's own sessions end with their node if/m);
+    expect(await operate(cluster, 'kill', 'n1')).toMatch(
+      /^ +(other nodes serve its users, and )?any sessions in its memory have ended$/m,
+    );
     expect(await operate(cluster, 'restart')).toMatch(/^warning: .*signs users out/);
     expect(await operate(cluster, 'deploy', 'app.cjs', '--over', '0s')).toMatch(/^warning: .*signs users out/);
     expect(cluster.output()).not.toMatch(/session\(\)|0 sessions/);

@@ -27,13 +27,13 @@ export interface DeathReport {
   readonly view: ViewNumber;
   /** Sessions whose primary it was. Until the takeover is complete, it is null or the worker's last report. */
   readonly sessions: number | null;
-  /** Who serves its users next: its buddies, other nodes that have no session log, or, if none is in service, the next worker to start. */
+  /** Who serves its users next: its buddies, other nodes that take over no sessions, or, if none is in service, the next worker to start. */
   readonly successor?: 'buddies' | 'others' | 'next-worker';
   /** Where its app kept sessions that `sessions` does not count; absent if it had none. */
   readonly ownSessions?: Exclude<AppSessions['keptIn'], 'limpet'>;
   /** How many of them each survivor took over; empty until the takeover is complete. */
   readonly took: Readonly<Record<string, number>>;
-  /** Sessions that ended with it; 0 where they have buddies. */
+  /** Sessions that ended with it; 0 where they have buddies, and null where Limpet keeps none. */
   readonly lost: number | null;
   /** False when `lost` is an estimate from its last report. */
   readonly lostIsExact: boolean;

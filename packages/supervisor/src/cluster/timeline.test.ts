@@ -1,3 +1,4 @@
+import { withHappening } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { TimelineRecorder } from './timeline.ts';
 
@@ -32,4 +33,19 @@ test("marks only an improvement of an upstream's health as a recovery", () => {
     timeline.event({ kind: 'upstream', change, pool: 'shop', upstream: 'n1', message: change });
   }
   expect(timeline.all.filter(({ recovered }) => recovered).map(({ text }) => text)).toEqual(['up', 'readmitted']);
+});
+
+test('folds a warning that repeats into its newest line, also for a client that has missed some', () => {
+  const timeline = new TimelineRecorder(0);
+  const warn = (message: string) => timeline.event({ kind: 'warning', message });
+  warn('j1 has ended (exit 1)');
+  timeline.event({ kind: 'node-joined', node: 'n1', incarnation: 2 } as never);
+  const seen = timeline.all;
+  for (let at = 0; at < 600; at += 1) for (const job of ['j1', 'j2']) warn(`${job} has ended (exit 1)`);
+  expect(textsOf(timeline)).toEqual([
+    'n1 is serving again',
+    'j1 has ended (exit 1) · 601 times',
+    'j2 has ended (exit 1) · 600 times',
+  ]);
+  expect(timeline.after(seen.at(-1)?.id ?? 0).reduce(withHappening, seen)).toEqual(timeline.all);
 });

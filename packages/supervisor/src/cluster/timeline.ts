@@ -1,5 +1,5 @@
 import { formatDuration } from '@limpet/config';
-import type { View } from '@limpet/core';
+import { ownSessionsFate, type View, withHappening } from '@limpet/core';
 import type { Happening, HappeningKind } from '../base/api-types.ts';
 import { type ClusterEvent, type DeathReport, kindOfError, type OperationChange, openReport } from '../base/events.ts';
 import type { CountedMove } from '../metrics/move-counter.ts';
@@ -10,7 +10,9 @@ const namesMax = 8;
 
 /** The cluster's recent events, for live and for reconnecting clients. */
 export class TimelineRecorder {
-  readonly #all: Happening[] = [];
+  #all: readonly Happening[] = [];
+  /** What the warnings have said before their count was added. */
+  readonly #warnings = new WeakMap<Happening, { readonly text: string; readonly times: number }>();
   readonly #watchers = new Set<(happening: Happening) => void>();
   /** Starts at the current time, so that ids are higher than those of an earlier supervisor. */
   #id: number;
@@ -36,12 +38,21 @@ export class TimelineRecorder {
     return () => void this.#watchers.delete(watcher);
   }
 
-  add(happening: Omit<Happening, 'id' | 'at'>): void {
+  add(happening: TimelineInput): Happening {
     this.#id += 1;
     const whole = { id: this.#id, at: Date.now(), ...happening };
-    this.#all.push(whole);
-    if (this.#all.length > happeningsMax) this.#all.shift();
+    this.#all = withHappening(this.#all, whole).slice(-happeningsMax);
     for (const watcher of this.#watchers) watcher(whole);
+    return whole;
+  }
+
+  /** A warning that repeats has one line, or a job that keeps crashing would push all else out. */
+  #addFolded(happening: TimelineInput): void {
+    const { text } = happening;
+    const former = this.#all.find((one) => this.#warnings.get(one)?.text === text);
+    const times = ((former && this.#warnings.get(former)?.times) ?? 0) + 1;
+    const folded = former && { firstId: former.firstId ?? former.id, text: `${text} · ${times} times` };
+    this.#warnings.set(this.add({ ...happening, ...folded }), { text, times });
   }
 
   /** Deferred to a microtask, so that the view appears after the events of the same turn that caused it. Most views change no node. */
@@ -62,7 +73,8 @@ export class TimelineRecorder {
 
   event(event: ClusterEvent): void {
     const happening = happeningOf(event);
-    if (happening !== null) this.add(happening);
+    if (happening?.kind === 'warning' || happening?.kind === 'balancer') this.#addFolded(happening);
+    else if (happening !== null) this.add(happening);
   }
 }
 
@@ -175,7 +187,7 @@ function describePromotion({ node, sessions, took, lost, ownSessions }: DeathRep
 }
 
 function describeRecovery(report: DeathReport): string {
-  const { node, sessions, lost, successor, servedAfterMs, copiesAfterMs, backAfterMs, downMs } = report;
+  const { node, sessions, lost, ownSessions, successor, servedAfterMs, copiesAfterMs, backAfterMs, downMs } = report;
   const after = (what: string, ms: number | null) => (ms === null ? [] : [`${what} after ${Math.round(ms)} ms`]);
   const steps = [...after('users served again', servedAfterMs), ...after('takeover complete', copiesAfterMs)];
   const times = [
@@ -183,7 +195,10 @@ function describeRecovery(report: DeathReport): string {
     ...after('back', backAfterMs),
     ...(downMs === undefined ? [] : [`kept down for ${formatDuration(downMs)}`]),
   ];
-  const losses = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
+  const losses = [
+    ...(lost ? [`${sessionsOf(lost)} lost`] : []),
+    ...(ownSessions === undefined || ownSessions === 'store' ? [] : [ownSessionsFate[ownSessions]]),
+  ];
   const kept =
     successor === 'next-worker' && sessions && !lost ? [`${sessionsOf(sessions)} kept for the next worker`] : [];
   return `${node}: ${[...losses, ...kept, ...times].join(', ') || 'not back yet'}`;

@@ -129,6 +129,7 @@ function describeStart({ nodes }: Status): string {
 export function describeMove({ moving }: Status): string {
   if (moving === null) return 'waiting for the cluster to settle';
   const { node, kind, left, total, perSecond, etaMs } = moving;
+  if (total === 0) return `${node} is ${kind === 'drain' ? 'draining' : 'joining'}`;
   const what = kind === 'drain' ? 'to hand over' : 'to take over';
   const pace = perSecond === null || etaMs === null ? '' : `, ${perSecond}/s, about ${ms(etaMs)} left`;
   // How many sessions a joining node gets is an estimate.
@@ -140,5 +141,5 @@ export function describeMove({ moving }: Status): string {
 export function describeLeaving(status: Status, node: string): string {
   const found = status.nodes.find(({ id }) => id === node);
   if (found === undefined || status.moving !== null || !found.leaving) return describeMove(status);
-  return `${node}: has handed over its sessions and is finishing ${found.inFlight} requests`;
+  return `${node}: has handed over its users and is finishing ${found.inFlight} requests`;
 }

@@ -4,7 +4,7 @@ import { clientCommand, connect, flag, jsonFlag, printResult } from '../../base/
 import { readSecretArgument, sessionIdAdvice } from '../../base/line/flag-values.ts';
 import { formatTable } from '../../base/terminal/layout.ts';
 import { ago, count, formatWhole } from '../../base/terminal/units.ts';
-import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
+import { explainUncounted, formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
 
 const noSessionCreated =
   'This cookie selects a node, but no session has its id: Limpet can create one only for an app that uses session(), and not in sealed cookies. Sign in and use the cookie that the app sets: docs/load-tests.md shows how.';
@@ -62,11 +62,16 @@ export const sessions = clientCommand({
   ],
   async run(call) {
     const ask = await connect(call);
-    const { nodes, sessionLog } = await ask('status', null);
-    const log = formatSessionLog(sessionLog);
+    const status = await ask('status', null);
+    const { nodes, sessionLog } = status;
+    const uncounted = explainUncounted(status);
+    const linesOf = (table: readonly string[]) => [
+      ...(uncounted === null ? table : [uncounted]),
+      ...formatSessionLog(status),
+    ];
     if (call.flags.has('--top')) {
       const found = await ask('sessions', { ids: call.flags.has('--ids') });
-      return printResult(call, { ...found, sessionLog }, [...formatHeaviest(found), ...log]);
+      return printResult(call, { ...found, sessionLog }, linesOf(formatHeaviest(found)));
     }
     const shown = nodes.map(({ id, sessions, bytes, memoryBytes, sessionShare }) => ({
       id,
@@ -75,7 +80,7 @@ export const sessions = clientCommand({
       memoryBytes,
       sessionShare,
     }));
-    return printResult(call, { nodes: shown, sessionLog }, [...formatSessions(shown), ...log]);
+    return printResult(call, { nodes: shown, sessionLog }, linesOf(formatSessions(shown)));
   },
 });
 

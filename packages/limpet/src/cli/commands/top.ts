@@ -1,9 +1,11 @@
 import { get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { withHappening } from '@limpet/core';
 import type { Happening, Snapshot, Status } from '@limpet/supervisor';
 import { type Ask, clientCommand, connect, usageError } from '../../base/line/command.ts';
 import type { Screen } from '../../base/terminal/screen.ts';
 import { count, messageOf } from '../../base/terminal/units.ts';
+import { explainUncounted } from '../output/format-sessions.ts';
 import { formatTop } from '../top/frame.ts';
 import { Terminal } from '../top/terminal.ts';
 
@@ -95,7 +97,7 @@ class Top {
   }
 
   happening(happening: Happening): void {
-    this.#happenings = [...this.#happenings, happening].slice(-eventsMax);
+    this.#happenings = withHappening(this.#happenings, happening).slice(-eventsMax);
   }
 
   #draw(): void {
@@ -132,7 +134,7 @@ class Top {
     const node = this.#status.nodes.find(({ id }) => id === this.#chosen);
     if (node === undefined) return null;
     const { id, paused, mode, sessions } = node;
-    const held = count(sessions.primary, 'session');
+    const held = explainUncounted(this.#status) === null ? count(sessions.primary, 'session') : 'users';
     switch (key) {
       case 'k':
         return { question: 'kill', words: `kill -9 ${id}? It has ${held}.` };

@@ -1,3 +1,4 @@
+import { labelOfJob } from '@limpet/core';
 import type { JobStatus } from '@limpet/supervisor';
 import { formatTable } from '../../base/terminal/layout.ts';
 import { ago, formatAge } from '../../base/terminal/units.ts';
@@ -15,15 +16,10 @@ function noteOf({ id, failure, endsEveryMs }: JobStatus): readonly string[] {
   return endsEveryMs === undefined ? [] : [`${id} ends about every ${formatAge(endsEveryMs)}, and is started again`];
 }
 
-function stateOf({ state, schedule, failure, isOverdue, isDrained }: JobStatus): string {
-  if (state === 'running') return isOverdue ? 'overdue' : isDrained ? 'draining' : state;
-  return state === 'waiting' && schedule === null && failure !== undefined ? 'failing' : state;
-}
-
 const cellsOf = (job: JobStatus): readonly string[] => [
   job.id,
   String(job.pid ?? '-'),
-  stateOf(job),
+  labelOfJob(job),
   job.uptimeMs === null ? '-' : formatAge(job.uptimeMs),
   job.schedule === null ? String(job.restarts) : '-',
   job.memoryBytes === 0 ? '-' : `${Math.round(job.memoryBytes / 1024 ** 2)} MiB`,

@@ -106,5 +106,6 @@ test.each([
     { name: 'v1', share: null, nodes: ['n1'], ...figures },
     { name: 'v2', share: 50, nodes: ['n2'], ...figures },
   ];
-  expect(formatVersions({ versions, ring, rollout: null, exceptions: 0 }).join(' ')).toMatch(expected);
+  const counted = { settled: true, store: 'buddy', appSessions: null, nodes: [{ sessions: { primary: 1, buddy: 0 } }] };
+  expect(formatVersions({ ...counted, versions, ring, rollout: null, exceptions: 0 }).join(' ')).toMatch(expected);
 });

@@ -1,12 +1,29 @@
+import { hasOnlyOwnSessions } from '@limpet/core';
 import type { HeaviestResult, NodeStatus, Status } from '@limpet/supervisor';
 import { formatTable } from '../../base/terminal/layout.ts';
 import { formatBytes, formatShare, formatWhole } from '../../base/terminal/units.ts';
 
 type NodeSessionsRow = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
 
+export interface CountedStatus extends Pick<Status, 'store' | 'appSessions'> {
+  readonly nodes: readonly Pick<NodeStatus, 'sessions'>[];
+}
+
+/** Why Limpet can neither count nor list the sessions. Null if it can. */
+export function explainUncounted(status: CountedStatus): string | null {
+  if (status.nodes.length === 0) return 'this cluster runs no app: its upstreams keep their sessions themselves';
+  if (hasOnlyOwnSessions(status)) return 'the app keeps its sessions itself, so Limpet cannot count or list them';
+  return status.store === 'sealed'
+    ? 'sessions are in the cookies of their users, so Limpet cannot count or list them'
+    : null;
+}
+
+/** For the time in which the cluster is not settled. */
+export const describeUnsettled = (status: CountedStatus): string =>
+  explainUncounted(status) === null ? 'sessions are moving' : 'nodes are changing';
+
 /** Lines of `limpet sessions`. */
 export function formatSessions(nodes: readonly NodeSessionsRow[]): readonly string[] {
-  if (nodes.length === 0) return ['this cluster runs no app: its upstreams keep their sessions themselves'];
   const rows = nodes.map(({ id, sessions, bytes, memoryBytes, sessionShare }) => [
     id,
     String(sessions.primary),
@@ -32,8 +49,10 @@ export function formatHeaviest({ sessions, silent }: HeaviestResult): readonly s
 }
 
 /** The size of the session log, and what is wrong with it. */
-export function formatSessionLog(log: Status['sessionLog']): readonly string[] {
+export function formatSessionLog(status: CountedStatus & Pick<Status, 'sessionLog'>): readonly string[] {
+  const log = status.sessionLog;
   if (log === null) return [];
+  if (explainUncounted(status) !== null) return log.problems;
   const { folder, bytes, liveBytes, limitBytes, refused, evicted, problems } = log;
   const refusals = refused === 0 ? '' : `; changes refused: ${refused}`;
   const limit = limitBytes > 0 ? `; limit: ${formatBytes(limitBytes)}` : '';

@@ -4,6 +4,7 @@ import { fitLines, wrap } from '../../base/terminal/layout.ts';
 import type { Screen } from '../../base/terminal/screen.ts';
 import { count, formatAge, ms } from '../../base/terminal/units.ts';
 import { formatPools } from '../output/format-pools.ts';
+import { describeUnsettled, explainUncounted } from '../output/format-sessions.ts';
 
 type SpanStyle = Parameters<Screen['paint']>[0];
 /** Text, and how it is painted. */
@@ -52,14 +53,14 @@ export function formatTop(state: TopState, columns: number, rows: number, paint:
   return [...middle, ...blank, [], ...foot].slice(-rows).map((line) => fit(line, columns, paint));
 }
 
-function formatHead({ url, settled, nodes, balancers, supervisor }: Status): readonly FrameLine[] {
+function formatHead(status: Status): readonly FrameLine[] {
+  const { url, settled, nodes, balancers, supervisor } = status;
   const sessions = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
+  const counted = explainUncounted(status) === null ? `${count(sessions, 'session')}  ·  ` : '';
   const living = balancers.filter(({ health }) => health === 'alive').length;
-  const state: Span = settled ? ['settled', 'green'] : ['sessions are moving', 'yellow'];
+  const state: Span = settled ? ['settled', 'green'] : [describeUnsettled(status), 'yellow'];
   return [
-    nodes.length === 0
-      ? [['limpet', 'bold'], [`  ${url}`]]
-      : [['limpet', 'bold'], [`  ${url}  ·  ${count(sessions, 'session')}  ·  `], state],
+    nodes.length === 0 ? [['limpet', 'bold'], [`  ${url}`]] : [['limpet', 'bold'], [`  ${url}  ·  ${counted}`], state],
     [[`${count(living, 'balancer')}  ·  up ${formatAge(supervisor.uptimeMs)}`, 'dim']],
     [],
   ];
@@ -71,6 +72,8 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
   const most = Math.max(1, ...status.nodes.map(({ sessions }) => sessions.primary));
   const room = Math.min(barMax, columns - title.length - 3);
   const width = room < barMin ? 0 : room;
+  const isCounted = explainUncounted(status) === null;
+  const formatCount = (sessions: number): string => (isCounted ? String(sessions) : '-').padStart(8);
   return [
     [[title, 'dim']],
     ...status.nodes.map((node): FrameLine => {
@@ -81,8 +84,8 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
         [id.padEnd(6), id === chosen ? 'bold' : undefined],
         [health.padEnd(10), healthStyles[health]],
         [shownMode.padEnd(10), 'yellow'],
-        [String(sessions.primary).padStart(8)],
-        [isWide ? String(sessions.buddy).padStart(8) : ''],
+        [formatCount(sessions.primary)],
+        [isWide ? formatCount(sessions.buddy) : ''],
         [`${formatFigures(figures[id], isWide)}  `],
         ['█'.repeat(Math.round((width * sessions.primary) / most)), 'cyan'],
       ];
