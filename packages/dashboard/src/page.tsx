@@ -20,9 +20,7 @@ import { explainOutage } from './panels/summary.ts';
 import { Timeline } from './panels/timeline.tsx';
 import { UpstreamTable } from './panels/upstream-table.tsx';
 import { AppVersions, PoolVersions } from './panels/versions.tsx';
-import { prefersReducedMotion, type Theme, useTheme } from './style/theme.ts';
-
-const scrollToTop = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });
+import { type Theme, useTheme } from './style/theme.ts';
 
 export function Page({ live }: { live: LiveState }) {
   const [theme, turnTheme] = useTheme();
@@ -37,8 +35,9 @@ export function Page({ live }: { live: LiveState }) {
   }, [link]);
   const sent = (action: PendingAction, why: string | null = null): void => {
     setRefusal(why);
-    // Refusals and the map are at the top; a pool shows the effect in its own table.
-    if (why !== null || !('pool' in action)) scrollToTop();
+    // Refusals and the map are at the top; pools and jobs show the effect in their own tables. A smooth scroll would end too low,
+    // because the browser moves its target down by each card that appears meanwhile.
+    if (why !== null || !('pool' in action || 'job' in action)) window.scrollTo(0, 0);
   };
   const operate: ActionHandler = (action) => {
     setRefusal(null);

@@ -164,7 +164,7 @@ test('the card of the nodes has a row for each job, its failure and its log', as
   const cluster = await startCluster({ app: demoApp, nodes: 1, flags });
   const page = await open((await operate(cluster, 'dashboard')).trim());
   const card = '[aria-labelledby=nodes]';
-  await expectText(page, card, /j1 running.*MiB.*sleep 600j2 waiting.*in \d.*@yearly echo '<b>/);
+  await expectText(page, card, /j1 running.*MiB.*sleep 600j2 waiting.*\d{4}-01-01 00:00 .*@yearly echo '<b>/);
   await operate(cluster, 'restart', 'j2');
   await expectText(page, `${card} .warning`, 'the last run of j2 has failed (exit 3)');
   await expectText(page, 'header', 'The job j2 has failed');

@@ -7,6 +7,7 @@ import type { PendingAction } from './preview.ts';
 import {
   nodesMax,
   previewAction,
+  previewJob,
   previewPromote,
   previewRecall,
   previewRollingRestart,
@@ -58,6 +59,8 @@ export function ActionDialog({
           )}
         </ConfirmDialog>
       );
+    case 'job':
+      return <ConfirmDialog {...context} preview={previewJob(asked)} />;
     case 'recall':
       return <ConfirmDialog {...context} preview={previewRecall(asked, status)} />;
     case 'promote':

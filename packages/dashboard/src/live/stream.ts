@@ -1,3 +1,4 @@
+import { withHappening } from '@limpet/core/shown-status';
 import type { DeathReport, Happening, History, HistoryPoint, Snapshot, Timeline } from '@limpet/supervisor';
 import { apiGet, authorizationOf, checkToken, dropRefusedToken, markTokenAccepted, token, watchToken } from './api.ts';
 
@@ -41,10 +42,9 @@ export function subscribe(changed: (live: LiveState) => void): void {
       set({ link: 'live', isSignedIn: token() !== null, snapshot, points: withPoint(live.points, snapshot) });
     } else if (event === 'happening') {
       const happening: Happening = JSON.parse(data);
-      const known = live.happenings.filter(({ id }) => id !== happening.id);
       const { report } = happening;
       const snapshot = live.snapshot && report ? withDeath(live.snapshot, report) : live.snapshot;
-      set({ snapshot, happenings: [...known, happening].slice(-happeningsMax) });
+      set({ snapshot, happenings: withHappening(live.happenings, happening).slice(-happeningsMax) });
     }
   };
 
@@ -56,7 +56,7 @@ export function subscribe(changed: (live: LiveState) => void): void {
     if (!past.ok) return;
     const { happenings } = past.body;
     const newer = live.happenings.filter(({ id }) => id > (happenings.at(-1)?.id ?? 0));
-    set({ happenings: [...happenings, ...newer].slice(-happeningsMax) });
+    set({ happenings: newer.reduce(withHappening, happenings).slice(-happeningsMax) });
   };
 
   const connect = async (): Promise<void> => {

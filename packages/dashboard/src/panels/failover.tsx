@@ -1,3 +1,4 @@
+import { ownSessionsFate, ownSessionsText } from '@limpet/core/shown-status';
 import type { DeathReport, Status } from '@limpet/supervisor';
 import {
   describeOwnSessions,
@@ -7,7 +8,7 @@ import {
   storeNameOf,
 } from '../actions/preview.ts';
 import { isSingle } from '../map/node-state.ts';
-import { countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
+import { capitalize, countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
 
 /** Shows the progress of the latest failover. */
 export function FailoverPanel({ status, kill }: { status: Status; kill: (node: string) => void }) {
@@ -50,7 +51,7 @@ function describeProtection(status: Status): string {
 }
 
 function Report({ death, status }: { death: DeathReport; status: Status }) {
-  const { node, sessions, took, lost, how, at, successor, downMs } = death;
+  const { node, sessions, took, lost, how, at, successor, downMs, ownSessions } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
@@ -78,7 +79,7 @@ function Report({ death, status }: { death: DeathReport; status: Status }) {
       <h2 id="story">
         {node} died
         {isInStore && `, its sessions are in ${storeNameOf(status)}`}
-        {!isInStore && sessions !== null && sessions > 0 && lost === 0 && death.ownSessions === undefined
+        {!isInStore && sessions !== null && sessions > 0 && lost === 0 && ownSessions === undefined
           ? `, ${isCounted ? 'its' : 'about'} ${countOf(sessions, 'session')} survived`
           : ''}
       </h2>
@@ -91,6 +92,12 @@ function Report({ death, status }: { death: DeathReport; status: Status }) {
         </p>
       )}
       {isInStore && <p>{describeStore(status)}</p>}
+      {ownSessions !== undefined && successor !== 'next-worker' && <p>Other nodes took over its users.</p>}
+      {ownSessions !== undefined && (
+        <p class={ownSessions === 'store' ? undefined : 'warning'}>
+          {capitalize((sessions ? ownSessionsText : ownSessionsFate)[ownSessions])}.
+        </p>
+      )}
       {hosts.length > namesMax && <p>{hosts.length} nodes took over its sessions.</p>}
       {hosts.length > 0 && hosts.length <= namesMax && (
         <p class="took">

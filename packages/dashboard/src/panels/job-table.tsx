@@ -1,7 +1,8 @@
+import { labelOfJob } from '@limpet/core/shown-status';
 import type { JobStatus } from '@limpet/supervisor';
 import { ActionButton } from '../actions/node-buttons.tsx';
-import type { ActionHandler } from '../actions/preview.ts';
-import { formatBytes, formatCount, formatDuration } from '../style/format.ts';
+import { type ActionHandler, actionOfJob } from '../actions/preview.ts';
+import { formatBytes, formatCount, formatDateTime, formatDuration } from '../style/format.ts';
 import { type FigureRow, FigureTable } from './figure-table.tsx';
 
 /** The rows of `limpet status`. `at`: the supervisor's time. */
@@ -11,12 +12,16 @@ export function JobTable({ jobs, at, operate }: { jobs: readonly JobStatus[]; at
 }
 
 function rowOf(job: JobStatus, at: number, operate: ActionHandler): FigureRow {
-  const { id, schedule, command, lastEnd, nextRunAtMs, failure, memoryWarning } = job;
+  const { id, schedule, command, lastEnd, nextRunAtMs, endsEveryMs, failure, memoryWarning } = job;
+  const [label, action] = [labelOfJob(job), actionOfJob(job)];
   const line = [schedule, command].filter(Boolean).join(' ');
   return {
     name: id,
-    state: <span class="state">{job.state}</span>,
-    notes: [line],
+    state: <span class={`state ${label}`}>{label}</span>,
+    notes: [
+      line,
+      failure === undefined && endsEveryMs !== undefined && `It ends about every ${formatDuration(endsEveryMs)}.`,
+    ],
     warnings: [failure, memoryWarning],
     cells: [
       ['Uptime', job.uptimeMs === null ? '–' : formatDuration(job.uptimeMs)],
@@ -25,12 +30,15 @@ function rowOf(job: JobStatus, at: number, operate: ActionHandler): FigureRow {
       [
         'Last end',
         lastEnd === null ? '–' : `${lastEnd.how}, ${formatDuration(at - lastEnd.atMs)} ago`,
-        failure !== undefined,
+        failure !== undefined && lastEnd?.hasFailed === true,
       ],
-      ['Next run', nextRunAtMs === null ? '–' : `in ${formatDuration(nextRunAtMs - at)}`],
+      ['Next run', nextRunAtMs === null ? '–' : formatDateTime(nextRunAtMs)],
     ],
     buttons: (
       <span class="actions">
+        {action !== null && (
+          <ActionButton verb={action} target={id} click={() => operate({ kind: 'job', action, job })} />
+        )}
         <ActionButton verb="logs" target={id} click={() => operate({ kind: 'logs', node: id })} />
       </span>
     ),

@@ -2,7 +2,7 @@ import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
 import { NodeButtons } from '../actions/node-buttons.tsx';
 import type { ActionHandler } from '../actions/preview.ts';
-import { formatSessions, mayScale } from '../actions/preview.ts';
+import { formatSessions, mayScale, nodesHoldSessions } from '../actions/preview.ts';
 import { isSilent, isSingle, labelOf, stateOf } from '../map/node-state.ts';
 import { formatBytes, formatCount, formatDuration, formatRate, formatShare } from '../style/format.ts';
 import { type FigureRow, FigureTable, latencyCells } from './figure-table.tsx';
@@ -44,20 +44,23 @@ export function NodeTable({ snapshot, operate }: { snapshot: Snapshot; operate: 
       )}
       <JobTable jobs={status.jobs ?? []} at={snapshot.at} operate={operate} />
       {/* A stop can remove the log after the workers have last reported on it. */}
-      {!status.stopping && <SessionLog log={status.sessionLog} />}
+      {!status.stopping && <SessionLog status={status} />}
     </section>
   );
 }
 
-function SessionLog({ log }: { log: Status['sessionLog'] }) {
+function SessionLog({ status }: { status: Status }) {
+  const log = status.sessionLog;
   if (log === null) return null;
   return (
     <>
-      <p class="soft">
-        The session log takes {formatBytes(log.bytes)}, of which current sessions need {formatBytes(log.liveBytes)}.
-        {log.limitBytes > 0 && ` Its limit is ${formatBytes(log.limitBytes)}.`}
-        {log.evicted > 0 && ` Sessions ended to make room: ${log.evicted}.`}
-      </p>
+      {nodesHoldSessions(status) && (
+        <p class="soft">
+          The session log takes {formatBytes(log.bytes)}, of which current sessions need {formatBytes(log.liveBytes)}.
+          {log.limitBytes > 0 && ` Its limit is ${formatBytes(log.limitBytes)}.`}
+          {log.evicted > 0 && ` Sessions ended to make room: ${log.evicted}.`}
+        </p>
+      )}
       {log.problems.map((problem) => (
         <p key={problem} class="warning">
           {problem}

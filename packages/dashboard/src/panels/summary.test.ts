@@ -1,10 +1,12 @@
-import type { NodeStatus, Status } from '@limpet/supervisor';
+import type { JobStatus, NodeStatus, Status } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
 import { deathOf, nodeOf, poolOf, snapshotOf, upstreamOf } from '../../testing/snapshots.ts';
 import { explainOutage, summarize } from './summary.ts';
 
 const dead = nodeOf('n1', { health: 'dead', reason: 'exit 1' });
 const second = nodeOf('n2');
+const failed = (id: string, more: Partial<JobStatus> = {}) =>
+  ({ id, schedule: '@daily', failure: 'why', ...more }) as JobStatus;
 
 test.each<[string, Partial<Status>, boolean, string]>([
   ['a drained node', { nodes: [{ ...dead, mode: 'drain' }, second] }, false, 'Sessions survive a crash'],
@@ -20,6 +22,14 @@ test.each<[string, Partial<Status>, boolean, string]>([
     "The app's own sessions end with their node",
   ],
   ['a rolling restart', { nodes: [dead, second], restarts: ['n1', 'n2'] }, false, 'Restarting n1, then 1 more node'],
+  ['an overdue run', { jobs: [failed('j1', { isOverdue: true })] }, true, 'The job j1 is overdue'],
+  [
+    'two jobs',
+    { jobs: [failed('j1', { schedule: null }), failed('j2')] },
+    true,
+    'Jobs: j1 keeps failing and j2 has failed',
+  ],
+  ['many jobs', { jobs: ['a', 'b', 'c', 'd'].map((id) => failed(id)) }, true, '4 jobs have failed or are overdue'],
   ['a crashed node', { nodes: [dead, nodeOf('n2')] }, true, '1 of 2 nodes down'],
   [
     'a drained upstream is stopped',

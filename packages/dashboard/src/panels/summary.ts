@@ -1,7 +1,7 @@
-import type { NodeStatus, Status } from '@limpet/supervisor';
+import type { JobStatus, NodeStatus, Status } from '@limpet/supervisor';
 import { describeOwnSessions, losesSessions, nodesHoldSessions, storeNameOf } from '../actions/preview.ts';
 import { isSilent, isSingle, keptDownUntil, wantedNodesOf } from '../map/node-state.ts';
-import { countOf, formatTime, namesOf } from '../style/format.ts';
+import { countOf, formatTime, listOf, namesOf } from '../style/format.ts';
 
 /** The state of the cluster in one line. Planned work, such as a drain or a restart, is not a problem while requests are served. */
 export function summarize(status: Status): { readonly isProblem: boolean; readonly text: string } {
@@ -56,18 +56,29 @@ function problemOf(status: Status): string | null {
   if (nodes.some(isSilent)) return describeSilent(nodes.filter(isSilent));
   const full = nodes.find((node) => node.full !== undefined);
   if (full !== undefined) return `${full.id} refuses new sessions`;
-  const job = status.jobs?.find(({ failure }) => failure !== undefined);
-  if (job !== undefined) return `The job ${job.id} ${job.schedule === null ? 'keeps failing' : 'has failed'}`;
+  const jobs = status.jobs?.filter(({ failure }) => failure !== undefined) ?? [];
+  if (jobs.length > 0) return describeJobs(jobs);
   const upstreams = pools.flatMap((pool) => pool.upstreams).filter(({ mode }) => mode !== 'off');
   const failing = upstreams.filter(({ health, warmth }) => health === 'down' || warmth === 0).length;
   return failing > 0 ? `${failing} of ${countOf(upstreams.length, 'upstream')} failing` : null;
 }
 
+/** More would not fit into the headline. */
+const namedJobsMax = 3;
+
+function describeJobs(jobs: readonly JobStatus[]): string {
+  if (jobs.length > namedJobsMax) return `${jobs.length} jobs have failed or are overdue`;
+  const faults = jobs.map(
+    ({ id, schedule, isOverdue }) =>
+      `${id} ${isOverdue ? 'is overdue' : schedule === null ? 'keeps failing' : 'has failed'}`,
+  );
+  return `${jobs.length === 1 ? 'The job' : 'Jobs:'} ${listOf(faults)}`;
+}
+
 function progressOf({ restarts, moving }: Status): string | null {
   if (restarts.length > 1) return `Restarting ${restarts[0]}, then ${countOf(restarts.length - 1, 'more node')}`;
   if (restarts.length === 1) return `Restarting ${restarts[0]}`;
-  return (
-    moving &&
-    `${moving.node} is ${moving.kind === 'drain' ? 'draining' : 'joining'}: about ${countOf(moving.left, 'session')} left to move`
-  );
+  if (moving === null) return null;
+  const move = `${moving.node} is ${moving.kind === 'drain' ? 'draining' : 'joining'}`;
+  return moving.total === 0 ? move : `${move}: about ${countOf(moving.left, 'session')} left to move`;
 }

@@ -1,9 +1,22 @@
 const numbers = new Intl.NumberFormat('en');
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
+const calendar = new Intl.DateTimeFormat('sv', {
+  year: 'numeric',
+  month: '2-digit',
+  day: '2-digit',
+  hour: '2-digit',
+  minute: '2-digit',
+  timeZoneName: 'short',
+});
 
 export const formatCount = (count: number): string => numbers.format(Math.round(count));
 
 export const formatTime = (at: number): string => clock.format(at);
+
+/** `2027-01-06 03:17 CET`, which is how Swedes write it. It names its zone, because the server may be in another. */
+export const formatDateTime = (at: number): string => calendar.format(at);
+
+export const capitalize = (text: string): string => text.replace(/^./, (first) => first.toUpperCase());
 
 /** `1 session`, `2 sessions`. */
 export const countOf = (count: number, noun: string): string =>
