@@ -247,7 +247,7 @@ test('no state: any node serves, the page shows the size of the cookie, and the 
 
   for (let presses = 0; presses < 3; presses += 1) {
     const node = await pressKill(page, cluster);
-    await expectText(page, '#banner', new RegExp(`^${node} died .* your session is in your cookie.* is whole`));
+    await expectText(page, '#banner', new RegExp(`^${node} died .* your session is in your cookie\\.$`));
   }
   await expectText(dashboard, '.story', /died, its sessions are in cookies.*encrypted cookie/s);
   for (const one of [page, dashboard]) expect(await textOf(one, 'body')).not.toMatch(/budd/i);

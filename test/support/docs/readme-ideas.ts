@@ -12,12 +12,12 @@ export const ideas = tableUnder(readFileSync(join(repositoryRoot, 'README.md'), 
   .map(([, cell = '', seen = '']) => ({ command: /^`(npm [^`]+)`$/.exec(cell)?.[1] ?? '', seen }));
 
 /** Runs a command that starts the demo, on free ports. */
-export function startDemo(command: string, nodes: number): Promise<SpawnedCluster> {
+export function startDemo(command: string, nodes: number, start = startCluster): Promise<SpawnedCluster> {
   const folder = temporaryFolder();
   const ports = { LIMPET_PORT: '0', LIMPET_ADMIN_PORT: '0' };
   const env = { ...ports, LIMPET_NODES: String(nodes), LIMPET_RUN_DIR: join(folder, '.limpet') };
   const through = () => ['bash', '-c', `cd '${repositoryRoot}' && exec ${command}`];
-  return startCluster({ folder, nodes, env, through });
+  return start({ folder, nodes, env, through });
 }
 
 /** Runs a command in the clone, expects success, and returns its output. */

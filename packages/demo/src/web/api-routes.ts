@@ -3,10 +3,11 @@ import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory } from '../bank/transfer.ts';
 import { accountRule, readAccount, readPreferences, transfer } from './input.ts';
-import { resetPageCount } from './page-count.ts';
-import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
+import { recordMove } from './node-trail.ts';
+import { type DataSource, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
-import { defaultPreferences, endSession, sessionOf, startSession } from './state.ts';
+import { signIn } from './sign-in.ts';
+import { defaultPreferences, endSession, sessionOf } from './state.ts';
 
 /** The JSON equivalent of the pages. Responses to signed-in users include `responseMetaOf`. */
 export function apiRoutes(ledger: Ledger): Router {
@@ -45,10 +46,7 @@ export function apiRoutes(ledger: Ledger): Router {
       res.status(400).json({ error: `an account ${accountRule}` });
       return;
     }
-    const session = await startSession(req);
-    session.account = account;
-    resetPageCount(req, res);
-    if (nodeName !== null) session.seen = { node: nodeName, at: Date.now() };
+    await signIn(req, res, account, ledger);
     send(req, res, 'session', {});
   });
   routes.post('/sign-out', async (req, res) => {

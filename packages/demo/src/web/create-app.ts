@@ -14,7 +14,8 @@ import { killRoutes } from './kill-routes.ts';
 import { openPage } from './layout.ts';
 import { pageRoutes, refuseOtherAccount } from './page-routes.ts';
 import { failurePage } from './pages.ts';
-import { keepCookieInPoll, startClock } from './response-meta.ts';
+import { startClock } from './response-meta.ts';
+import { keepSealedCookie } from './sealed-views.ts';
 
 const contentPolicy = [
   "default-src 'none'",
@@ -97,7 +98,7 @@ export function createApp(ledger: Ledger = openLedger()): Express {
   app.use(refuseOtherOrigins);
   const limit = bodyKiBMax * 1024;
   app.use(express.json({ limit }), express.urlencoded({ extended: false, limit }));
-  app.use(keepCookieInPoll, session());
+  app.use(keepSealedCookie, session());
   app.use('/api', counterRoutes(), apiRoutes(ledger));
   app.post('/kill', refuseOtherAccount('Not killed'));
   app.use(killRoutes(), pageRoutes(ledger));

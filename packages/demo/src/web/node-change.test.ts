@@ -3,7 +3,7 @@ import { decideMove, formatMove, isOver, moveShownMs, type NodeChange } from './
 import { storeOf } from './store.ts';
 
 const now = 1_000_000;
-const seen = { node: 'n2', at: now - 60_000 };
+const seen = { node: 'n2', at: now - 60_000, buddy: 'n4' };
 const told = (moved: NodeChange | null, store = 'buddy'): string | null =>
   moved && formatMove(moved, now, storeOf(store));
 
@@ -39,9 +39,17 @@ test('reports both the death and the restart when they happened between two clic
 });
 
 test('names the buddy after the session has moved back', () => {
-  const away = { from: 'n2', to: 'n4', at: now - 2_000, diedAt: now - 3_000 };
+  const away = { from: 'n2', to: 'n4', at: now - 2_000, diedAt: now - 3_000, byBuddy: true };
   expect(told(decideMove({ node: 'n4', at: now - 2_000 }, away, 'n2', now, null))).toBe(
     'n2 died 3 s ago. Its buddy n4 served you until n2 was back.',
+  );
+});
+
+test('calls no third node the buddy, also after the session has moved back', () => {
+  const away = decideMove(seen, null, 'n1', now, now - 3_000);
+  expect(told(away)).toBe('n2 died 3 s ago. n1 serves you now.');
+  expect(told(decideMove({ node: 'n1', at: now, buddy: 'n2' }, away, 'n2', now, null))).toBe(
+    'n2 died 3 s ago. n1 served you until n2 was back.',
   );
 });
 

@@ -8,7 +8,8 @@ import { accountRule, field, readAccount, readPreferences, transfer } from './in
 import { dashboardUrl, mayKill } from './kill-routes.ts';
 import type { Html, PageFacts } from './layout.ts';
 import { openPage, page } from './layout.ts';
-import { countPage, describePageCount, resetPageCount } from './page-count.ts';
+import { recordMove } from './node-trail.ts';
+import { countPage, describePageCount } from './page-count.ts';
 import { pageNamed } from './page-links.ts';
 import {
   balancePage,
@@ -19,9 +20,10 @@ import {
   transactionsPage,
   transferPage,
 } from './pages.ts';
-import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
-import { nodeName } from './session-location.ts';
-import { defaultPreferences, endSession, type Preferences, sessionOf, startSession } from './state.ts';
+import { type DataSource, responseMetaOf, summaryOf } from './response-meta.ts';
+import { isSealed } from './sealed-views.ts';
+import { signIn } from './sign-in.ts';
+import { defaultPreferences, endSession, type Preferences, sessionOf } from './state.ts';
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
@@ -90,10 +92,7 @@ export function pageRoutes(ledger: Ledger): Router {
       res.status(400).send(openPage('Sign in', signInPage(`A ${accountRule}.`)));
       return;
     }
-    const session = await startSession(req);
-    session.account = account;
-    resetPageCount(req, res);
-    if (nodeName !== null) session.seen = { node: nodeName, at: Date.now() };
+    await signIn(req, res, account, ledger);
     res.redirect(303, '/overview');
   });
   routes.post('/sign-out', refuseOtherAccount('Not signed out'), async (req, res) => {
@@ -123,7 +122,7 @@ export function pageRoutes(ledger: Ledger): Router {
   });
 
   routes.post('/grow', requireSameAccount('Not grown'), async (req, res, next) => {
-    if (currentStore().kind === 'sealed') return next();
+    if (isSealed()) return next();
     const hasGrown = await addBallast(req);
     res.redirect(303, pageNamed(field(req, 'back')) + (hasGrown ? '' : '?full'));
   });

@@ -1,19 +1,10 @@
 import type { NextFunction, Request, Response } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { currentStore } from './cluster-settings.ts';
+import { trailOf } from './node-trail.ts';
 import { describePageCount, hasLostChanges } from './page-count.ts';
-import {
-  cookieBytesOf,
-  decideMove,
-  diedAt,
-  formatMove,
-  isOver,
-  locationOf,
-  type NodeChange,
-  nodeName,
-  type ShownLocation,
-} from './session-location.ts';
-import { type DemoAttributes, sessionOf } from './state.ts';
+import { cookieBytesOf, formatMove, isOver, locationOf, nodeName, type ShownLocation } from './session-location.ts';
+import type { DemoAttributes } from './state.ts';
 
 export type DataSource = 'session' | 'ledger';
 
@@ -45,9 +36,7 @@ const formatMs = (ms: number): string => (ms < 1 ? ms.toFixed(1) : String(Math.r
 export function responseMetaOf(req: Request, res: Response, source: DataSource): ResponseMeta {
   const startedAt: unknown = res.locals.startedAt;
   const ms = typeof startedAt === 'number' ? performance.now() - startedAt : 0;
-  const { seen } = sessionOf(req);
-  const unsaved: NodeChange | undefined = res.locals.unsavedMove;
-  const moved = unsaved ?? sessionOf(req).moved;
+  const { seen, moved } = trailOf(req, res);
   const store = currentStore();
   const now = Date.now();
   const warm = source === 'session';
@@ -60,44 +49,9 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
     told: `${warm ? 'warm' : 'cold'}: ${formatMs(ms)} ms, from the ${source}`,
     moved: move !== null || hasLostChanges(req) ? `${move ?? ''} ${describePageCount(req) ?? ''}`.trim() : null,
     hasLostChanges: hasLostChanges(req),
-    nodeToKill: unsaved === undefined ? (seen?.node ?? nodeName) : nodeName,
+    nodeToKill: seen?.node ?? nodeName,
     cookieBytes: store.kind === 'sealed' ? cookieBytesOf(req) : null,
   };
-}
-
-/** The page asks this by itself, at any moment. A sealed cookie that it wrote could undo a transfer or a sign-out that overlaps it. */
-const isSealedPoll = (req: Request): boolean => req.originalUrl === '/api/me' && currentStore().kind === 'sealed';
-
-/** Keeps Limpet from renewing the sealed cookie in a poll. Use it before `session()`, so that it sees the head last. */
-export function keepCookieInPoll(req: Request, res: Response, next: NextFunction): void {
-  if (isSealedPoll(req)) {
-    const { writeHead } = res;
-    res.writeHead = (...head: unknown[]) => {
-      res.removeHeader('set-cookie');
-      return Reflect.apply(writeHead, res, head);
-    };
-  }
-  next();
-}
-
-/** Records in the session when the serving node has changed, and whether the previous one died. */
-export function recordMove(req: Request, res: Response, next: NextFunction): void {
-  const session = sessionOf(req);
-  if (nodeName !== null && session.account !== undefined) {
-    const now = Date.now();
-    const seen = session.seen ?? null;
-    const isSealed = currentStore().kind === 'sealed';
-    const earlier = isSealed ? null : (session.moved ?? null);
-    const moved = seen && decideMove(seen, earlier, nodeName, now, diedAt(seen.node, now));
-    // Any node serves a sealed session, so only a death is news.
-    const isNews = moved !== null && (!isSealed || moved.diedAt !== null);
-    if (isSealedPoll(req)) res.locals.unsavedMove = isNews ? { ...moved, at: moved.diedAt } : undefined;
-    else {
-      if (isNews) session.moved = moved;
-      if (isNews || !seen || (moved && req.baseUrl !== '/api')) session.seen = { node: nodeName, at: now };
-    }
-  }
-  next();
 }
 
 /** Caches the ledger's summary in the session. */

@@ -59,6 +59,8 @@ export interface LastNode {
   readonly node: string;
   /** Milliseconds since the epoch. */
   readonly at: number;
+  /** The node that was to take over from it. */
+  readonly buddy?: string | null;
 }
 
 /** How the session came to the node it is on, shown for a while. */
@@ -69,7 +71,9 @@ export interface NodeChange {
   /** When `from` died, null when nothing is known of a death. */
   readonly diedAt: number | null;
   /** The node that served the session while `from` was down. */
-  readonly buddy?: string;
+  readonly standIn?: string;
+  /** The node that took over was the buddy. Another one does if the buddy has died too. */
+  readonly byBuddy?: boolean;
 }
 
 /** How long pages show a move. */
@@ -87,8 +91,8 @@ export function decideMove(
   if (seen.node === node) return died === null ? null : { from: node, to: node, at: now, diedAt: died };
   // When the session returns to the restarted node, keep reporting the death rather than the return.
   const backHome = earlier !== null && earlier.diedAt !== null && earlier.from === node && !isOver(earlier, now);
-  if (died === null && backHome) return { from: node, to: node, at: now, diedAt: earlier.diedAt, buddy: seen.node };
-  return { from: seen.node, to: node, at: now, diedAt: died };
+  if (died === null && backHome) return { ...earlier, to: node, at: now, standIn: seen.node };
+  return { from: seen.node, to: node, at: now, diedAt: died, byBuddy: seen.buddy === node };
 }
 
 export const isOver = (moved: NodeChange, now: number): boolean => now - moved.at > moveShownMs;
@@ -102,10 +106,11 @@ export function formatMove(moved: NodeChange, now: number, store: ShownStore): s
     const reader = moved.from === moved.to ? 'It has restarted,' : moved.to;
     return `${died}. ${reader} has read your session from ${store.name}, and serves you now.`;
   }
-  if (moved.from !== moved.to) return `${died}. Its buddy ${moved.to} serves you now.`;
-  return moved.buddy === undefined
+  const role = moved.byBuddy ? 'Its buddy ' : '';
+  if (moved.from !== moved.to) return `${died}. ${role}${moved.to} serves you now.`;
+  return moved.standIn === undefined
     ? `${died}, and was back before your next request.`
-    : `${died}. Its buddy ${moved.buddy} served you until ${moved.to} was back.`;
+    : `${died}. ${role}${moved.standIn} served you until ${moved.to} was back.`;
 }
 
 const formatAgo = (ms: number): string =>
