@@ -42,7 +42,7 @@ async function readToEnd(everyMs: number): Promise<number> {
   while (!client.isClosed && !client.of('data', 1).some(({ flags }) => flags === 1)) {
     client.send(frame('windowUpdate', 0, uint32(1)));
     await sleep(everyMs);
-    client.socket.read();
+    while (client.socket.read() !== null);
   }
   return client.of('data', 1).reduce((sum, { payload }) => sum + payload.length, 0);
 }

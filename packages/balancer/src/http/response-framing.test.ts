@@ -73,6 +73,6 @@ test.each([['HTTP/1.1 103'], ['HTTP/1.1 103 Early Hints'], ['HTTP/1.0 102 ']])(
     socket.push(null);
     const plain =
       'HTTP/1.0 401 No\r\nWWW-Authenticate: NTLM\r\nContent-Length: 2\r\nlimpet-repaired: 1\r\nConnection: close';
-    expect(String(socket.read())).toBe(`${interim}\r\n\r\n${plain}\r\n\r\nab`);
+    expect(String(socket.read(socket.readableLength))).toBe(`${interim}\r\n\r\n${plain}\r\n\r\nab`);
   },
 );

@@ -77,6 +77,8 @@ function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): vo
     const header = parseProxyHeader(bytes);
     switch (header.kind) {
       case 'more':
+        // `read` returns one chunk at a time, and 'readable' comes again only when it has returned null.
+        onReadable();
         return;
       case 'bad':
         finish({ kind: 'fault', why: header.why });

@@ -1,5 +1,6 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
+import { InputTimeout } from '@limpet/transport';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
 import { guardEvents } from '../connection/exceptions.ts';
 import { countGarbage } from '../connection/garbage.ts';
@@ -28,6 +29,7 @@ import {
   headerListOf,
   isCutByReset,
   takeSocketPath,
+  timeoutError,
   unreadError,
 } from './connection-pool.ts';
 import { readHeadsFirst } from './normalize-head.ts';
@@ -64,6 +66,10 @@ export class UndiciClient implements UpstreamClient {
       pipelining: 1,
       strictContentLength: true,
       connect: (options, done) => connect({ ...options, servername: tls?.servername ?? '' }, done),
+      // undici's limit would not begin again at an interim response.
+      headersTimeout: 0,
+      // The app's UNDICI_USE_MILO must not choose the balancer's parser.
+      useMilo: false,
       // An event stream may be silent for hours.
       bodyTimeout: 0,
       keepAliveTimeout: use === 'dedicated' ? clientIdleMs + idleSlackMs : idleMs,
@@ -83,12 +89,11 @@ export class UndiciClient implements UpstreamClient {
       method: head.method,
       headers: headerListOf(request, length),
       body: isUpload || body.length > 0 ? body : null,
-      headersTimeout: timeoutMs,
       servername: this.#servername,
       ...(this.#use === 'dedicated' && { reset: false }),
     };
     const bodyBytes = isUpload ? Number.POSITIVE_INFINITY : body.length;
-    const exchange = new UndiciExchange(head.method, bodyBytes, handler, this.#endpoint);
+    const exchange = new UndiciExchange(head.method, bodyBytes, timeoutMs, handler, this.#endpoint);
     exchange.isLast = isUpload && this.#use === 'shared';
     this.#dispatcher.dispatch(options, exchange);
     if (this.#use === 'single-use') this.close();
@@ -119,14 +124,17 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   isLast = false;
   readonly #method: string;
   readonly #bodyBytes: number;
+  readonly #timeoutMs: number;
   readonly #handler: ResponseHandler;
   readonly #endpoint: Endpoint;
   #controller: Dispatcher.DispatchController | null = null;
   #head: ResponseHead | null = null;
+  #timer: InputTimeout | null = null;
 
-  constructor(method: string, bodyBytes: number, handler: ResponseHandler, endpoint: Endpoint) {
+  constructor(method: string, bodyBytes: number, timeoutMs: number, handler: ResponseHandler, endpoint: Endpoint) {
     this.#method = method;
     this.#bodyBytes = bodyBytes;
+    this.#timeoutMs = timeoutMs;
     this.#handler = handler;
     this.#endpoint = endpoint;
   }
@@ -158,10 +166,13 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   onRequestStart(controller: Dispatcher.DispatchController): void {
     this.#controller = controller;
     starting = this;
+    if (this.#timeoutMs > 0) this.#timer ??= new InputTimeout(() => this.abort(timeoutError), this.#timeoutMs);
     this.#handler.started(this);
   }
 
   onResponseStart({ rawHeaders }: Dispatcher.DispatchController, status: number, _: unknown, statusText = ''): void {
+    if (status < 200) this.#timer?.refresh();
+    else this.#timer?.clear();
     this.#guard(() => {
       this.#head = readResponseHead(this.#method, status, statusText, (rawHeaders ?? []) as Buffer[]);
       this.#handler.head(this.#head);
@@ -185,6 +196,7 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   }
 
   onResponseError(_: unknown, error: NodeJS.ErrnoException): void {
+    this.#timer?.clear();
     const isReset = error.code === 'ECONNRESET' || this.connection?.hasFailedWrite === true;
     this.connection = null;
     this.#handler.failed(this.provesUnread && isReset && this.#head === null ? unreadError : error);
@@ -225,8 +237,8 @@ class UndiciConnection implements BudgetConsumer {
   }
 
   /**
-   * Leaves further bytes in the kernel, as `ConnectionPool` does. undici still parses all that has been read: if its own parser is paused
-   * when the connection ends, it throws or loses the rest of the response (nodejs/undici#5360). `socket.pause()` has no effect on it.
+   * Leaves further bytes in the kernel, as `ConnectionPool` does. undici still parses all that has been read, so a response that has
+   * arrived is complete before its connection ends. `socket.pause()` has no effect on undici.
    */
   pause(): void {
     this.#isPaused = true;

@@ -110,7 +110,12 @@ export class WebSocketUpgrade {
       guardEvents(socket, socket);
       readHeadsFirst(socket).begin('GET', true);
       socket.once(connectEvent, () => {
-        handler.started({ abort, pause: () => response?.pause(), resume: () => response?.resume() });
+        handler.started({
+          abort,
+          hangUp: () => socket.end(),
+          pause: () => response?.pause(),
+          resume: () => response?.resume(),
+        });
       });
     });
     sent.on('error', (error) => {

@@ -2,7 +2,7 @@ import { ClientRequest } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { type NodeId, nodeIdAt } from '@limpet/core';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { get, raw, TestCluster, until } from '../../testing/harness.ts';
+import { get, raw, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
 import { exceptions } from '../connection/exceptions.ts';
 
 const n1 = nodeIdAt(1);
@@ -38,8 +38,12 @@ interface Upgraded {
 }
 
 /** Workers that upgrade and echo every byte; what they were asked is in the returned list. */
-async function start(nodes: number, respond?: (got: Upgraded) => boolean): Promise<[number, Upgraded[]]> {
-  cluster = new TestCluster({ nodes });
+async function start(
+  nodes: number,
+  respond?: (got: Upgraded) => boolean,
+  welcome: TestClusterOptions['welcome'] = {},
+): Promise<[number, Upgraded[]]> {
+  cluster = new TestCluster({ nodes, welcome });
   const port = await cluster.start();
   const list: Upgraded[] = [];
   for (const [node, worker] of cluster.workers) {
@@ -162,11 +166,13 @@ describe('websocket', () => {
   });
 
   test('survives resets before and after the 101', async () => {
-    const [port, list] = await start(1, ({ url, socket }) => {
+    const hold = ({ url, socket }: Upgraded): boolean => {
       if (!url.startsWith('/hold')) return false;
       socket.on('end', () => socket.destroy()).resume();
       return true;
-    });
+    };
+    // The deadline would also close the worker's connection.
+    const [port, list] = await start(1, hold, { deadlineMs: 3_600_000 });
     const held = open(port, handshake().replace('/socket', '/hold'));
     await until(() => list.length === 1);
     held.socket.resetAndDestroy();
