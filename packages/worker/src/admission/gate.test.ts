@@ -62,10 +62,8 @@ async function serve(app: App, participant: Participant | null, chunkWaitMs = 5_
       refuse: (refusal) => gates.get(req.socket)?.refuse(context, refusal),
     };
     gates.get(req.socket)?.begin(context);
-    res.once('finish', () => {
-      participant?.delivered();
-      missing.push(gates.get(req.socket)?.missingBytes ?? 0);
-    });
+    res.once('finish', () => participant?.delivered());
+    res.once('close', () => missing.push(gates.get(req.socket)?.missingBytes ?? 0));
     app(req, res, context);
   });
   const gates = new WeakMap<object, Gate>();

@@ -68,12 +68,19 @@ function callSync(native: NativeCall, { args, isSkipped }: FileCall, after: Afte
 function callWithCallback(native: NativeCall, { args, isSkipped }: FileCall, after: AfterFileCall): unknown {
   const callback = args.at(-1);
   // Node refuses such a call before it touches the file.
-  if (typeof callback !== 'function') return native(args);
+  if (typeof callback !== 'function') return callSync(native, { args, isSkipped: false }, after);
+  let isReported = false;
   const reported = function (this: unknown, ...results: unknown[]): unknown {
+    isReported = true;
     after(results[0] ?? null);
     return Reflect.apply(callback, this, results);
   };
-  return isSkipped ? void setImmediate(reported, null) : native([...args.slice(0, -1), reported]);
+  try {
+    return isSkipped ? void setImmediate(reported, null) : native([...args.slice(0, -1), reported]);
+  } catch (error) {
+    if (!isReported) after(error);
+    throw error;
+  }
 }
 
 async function callWithPromise(native: NativeCall, call: FileCall, after: AfterFileCall): Promise<unknown> {
