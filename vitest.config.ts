@@ -6,7 +6,7 @@ import { configDefaults, defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { hangMs } from './test/support/wait-until.ts';
 
-// With NODE_EXTRA_CA_CERTS set, Node reads its certificates at each start, and the tests start thousands of processes. Only
+// What the tests trust must not depend on this machine's NODE_EXTRA_CA_CERTS. Only
 // commands that reach the npm registry get the variable back (`registryEnv` in test/support/command.ts).
 process.env.LIMPET_TEST_REGISTRY_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
 delete process.env.NODE_EXTRA_CA_CERTS;

@@ -1,4 +1,4 @@
-// Counts and one-time codes that all workers of a machine share, in a SQLite file. It needs Node 22.13 or later.
+// Counts and one-time codes that all workers of a machine share, in a SQLite file.
 import { DatabaseSync } from 'node:sqlite';
 
 const waitMs = 5_000;

@@ -5,7 +5,6 @@ import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
 import { benchAfterKill } from './after-kill.mjs';
 import { benchCrowd } from './crowds/crowd.mjs';
-import { benchExpress } from './express.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
 import { benchAsIs } from './stacks/as-is.mjs';
@@ -22,7 +21,6 @@ const parts = {
   write: benchWrite,
   'as-is': benchAsIs,
   bodies: benchBodies,
-  express: benchExpress,
   // These two import the helpers of the tests, which are TypeScript.
   upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),
   survival: async () => (await tsImport('./survival/survival.mjs', import.meta.url)).benchSurvival(),

@@ -42,7 +42,7 @@ const registry = {
 };
 
 /**
- * An import of `node:http` reads all its exports. From Node 22 on, one of them is `WebSocket`, for which Node loads all of undici. So the
+ * An import of `node:http` reads all its exports. One of them is `WebSocket`, for which Node loads all of undici. So the
  * bundle takes only what it uses. The build fails if a module imports another name.
  */
 const httpWithoutUndici = {
@@ -94,7 +94,7 @@ const builds = await Promise.all([
     splitting: true,
     format: 'esm',
   }),
-  // A trial's guards are loaded with `--require`, and not every Node can load an ES module in that way.
+  // A trial's guards are loaded with `--require`, and an app's flags may keep Node from loading an ES module in that way.
   build({
     ...common,
     entryPoints: [join(root, 'packages/worker/dist/trial/trial.js')],

@@ -9,8 +9,6 @@ import { startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 
 const app = fileURLToPath(new URL('../apps/sessions/stored-accounts.cjs', import.meta.url));
-/** Older versions of Node have no `node:sqlite`, so they run the other cases. */
-const ifSqlite = <Case>(one: Case): Case[] => (Number.parseInt(process.versions.node, 10) >= 24 ? [one] : []);
 
 /** A service that keeps one text. */
 async function startService(): Promise<string> {
@@ -38,7 +36,7 @@ async function start(env: Record<string, string>) {
 const nameOf = async (client: Client): Promise<string> => (await client.get('/me')).body;
 
 describe('the guard for Passport', () => {
-  test.each(['service', 'file', ...ifSqlite('sqlite')])(
+  test.each(['service', 'file', 'sqlite'])(
     'keeps a renamed user whose account a cache has loaded from a %s',
     async (ACCOUNTS) => {
       const { post, restart, warnings } = await start({ ACCOUNTS });
@@ -54,7 +52,7 @@ describe('the guard for Passport', () => {
 
   test.each([
     ['ends the sign-in of a stranger', 'nothing', 'nobody', 'that sign-in was ended'],
-    ...ifSqlite(['ends the sign-in of a stranger', 'sqlite', 'nobody', 'that sign-in was ended']),
+    ['ends the sign-in of a stranger', 'sqlite', 'nobody', 'that sign-in was ended'],
     ['only warns', 'service', 'xia', "users get each other's accounts"],
   ])('%s if accounts are in memory, and the app also uses %s', async (_, OTHER, name, warning) => {
     const { post, restart, warnings } = await start({ OTHER });

@@ -14,8 +14,8 @@ if (run === null) {
 }
 
 if (run.role === 'balancer') loadBuiltins('http2 https');
-// A helper thread frees finished compilations so late that malloc keeps their memory for good. Node 20 does not have this compiler.
-if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
+// A helper thread frees finished compilations so late that malloc keeps their memory for good.
+setFlagsFromString('--no-maglev-destroy-on-background');
 enableCompileCache(run.compileCache);
 
 closeHighDescriptor();

@@ -1,5 +1,5 @@
 // An ordinary page on a site with HTTPS: its CPU time at full load and at a third of it, and overlapping changes. Also a first visit to
-// it: its CPU time, and the wait in Chromium. Both need Node 22.13 or later.
+// it: its CPU time, and the wait in Chromium.
 // BUILD=<the folder of a static build, as of Vite> gives the first visit that build's index.html, and the scripts and styles that it names.
 // CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
 // those versions of Limpet. Name this clone there to see the noise.

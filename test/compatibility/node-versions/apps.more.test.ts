@@ -19,9 +19,6 @@ import { waitUntil } from '../../support/wait-until.ts';
 afterEach(stopWorkers);
 afterAll(() => rmSync(bigFile, { force: true }));
 
-/** Where Node runs TypeScript by itself no flag is needed. */
-const typescript =
-  'typescript' in process.features && process.features.typescript ? [] : ['--import', import.meta.resolve('tsx')];
 const forwarded = {
   'x-forwarded-for': '203.0.113.7',
   'x-forwarded-proto': 'https',
@@ -44,7 +41,7 @@ describe('an unchanged app', () => {
     ['Fastify', 'fastify.mjs', { ...asClient, node: 'n1' }],
     ['Koa', 'koa.mjs', { ...asClient, secure: true, address: everywhere(3000) }],
     ['Hono', 'hono.mjs', { ip: '203.0.113.7', forwarded: '203.0.113.7', address: everywhere(3000) }],
-    ['TypeScript', 'typed.ts', { node: 'n1', address: everywhere(8080) }, typescript],
+    ['TypeScript', 'typed.ts', { node: 'n1', address: everywhere(8080) }, []],
     ['listen(0)', 'zero.mjs', {}],
     ['listen({ port, host })', 'options.mjs', { address: here(3000) }],
     ['listen(port, host, callback)', 'host-callback.mjs', { address: here(3000) }],

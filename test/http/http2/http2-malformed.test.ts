@@ -169,10 +169,9 @@ describe('an HTTP/2 body that does not match its head', () => {
     ['some, with content-length 0', [post('0'), data('GET /smuggled HTTP/1.1\r\n\r\n')]],
   ])('is reset, and does not reach the worker: %s', async (_, frames) => {
     const end = await refusalOf(...frames);
-    // From Node 22 on the connection ends with the stream when there is more than was said, at once or a turn later.
+    // The connection ends with the stream when there is more than was said, at once or a turn later.
     expect(['reset protocol', 'closed internal', 'closed without a word']).toContain(end);
-    if (end !== 'reset protocol' || Number.parseInt(process.versions.node, 10) >= 22)
-      client = await FrameClient.open(rig.port);
+    client = await FrameClient.open(rig.port);
     await expectNextServed();
     expect(rig.upstream.bytes).not.toContain('smuggled');
   });

@@ -91,9 +91,8 @@ describe('the window of HTTP/2', () => {
     const granted = (): number =>
       client.of('windowUpdate', 0).reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
     let sent = 0;
-    // Node 24.24 and 26 stop renewing the connection's window by themselves. On earlier ones the balancer has to close the connection.
-    const stopsRenewing = process.versions.node.localeCompare('24.24', 'en', { numeric: true }) >= 0;
-    const waitMs = stopsRenewing ? 3_000 : Number.POSITIVE_INFINITY;
+    // Node may stop renewing the connection's window by itself. Otherwise the balancer has to close the connection.
+    const waitMs = 3_000;
     const maySend = (): boolean => granted() - sent > 2_000_000;
     for (let stream = 1; stream < 40 && !client.isClosed; stream += 2) {
       if (stream > 1) client.send(headers(stream, fieldsOf('POST', '/'), flags.none));

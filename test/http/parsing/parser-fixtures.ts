@@ -6,9 +6,6 @@ import { C, type CourseRow, G, P, refuses, serves, waits } from './corpus.ts';
  * here, and where a body is missing that is not the point it is there.
  */
 
-/** RFC 9110 §5.5 allows a tab behind a value; the parser of Node 20 takes it for a part of the length. */
-const knowsTabs = !process.versions.node.startsWith('20.');
-
 const bad = refuses(400);
 const put = (...lines: readonly string[]): string =>
   `PUT /url HTTP/1.1\r\n${['Host: a', ...lines, '', ''].join('\r\n')}`;
@@ -82,7 +79,7 @@ const length: readonly CourseRow[] = [
   ],
   ['length: GET in HTTP/1.0', 'GET /hello HTTP/1.0\r\nconTENT-Length: 5\r\n\r\nHELLO', serves(1)],
   ['length: blanks around', `${P}Content-Length:  42 \r\n\r\n${'x'.repeat(42)}`, serves(1)],
-  ['length: tabs around', `${P}Content-Length:\t42\t  \r\n\r\n${'x'.repeat(42)}`, knowsTabs ? serves(1) : bad],
+  ['length: tabs around', `${P}Content-Length:\t42\t  \r\n\r\n${'x'.repeat(42)}`, serves(1)],
   ['length: a tab before', `${P}Content-Length:\t42\r\n\r\n${'x'.repeat(42)}`, serves(1)],
   ['length: blanks around, no body yet', `${P}Content-Length:  42 \r\n\r\n`, waits(0)],
   ['length: 4 2', `${P}Content-Length: 4 2\r\n\r\n`, bad],

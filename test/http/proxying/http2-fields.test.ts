@@ -59,8 +59,7 @@ describe('a field that a response repeats', () => {
   });
 });
 
-// Node 20 drops such a field before the balancer sees it.
-test.skipIf(process.versions.node.startsWith('20.'))("trims a request's field that ends in a space", async () => {
+test("trims a request's field that ends in a space", async () => {
   rig.upstream.script = respondWithTarget;
   const client = await FrameClient.open(rig.port);
   const sent = [

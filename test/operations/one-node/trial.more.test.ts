@@ -4,14 +4,11 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { createRequire } from 'node:module';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { hangMs } from '../../support/wait-until.ts';
-
-interface SqliteModule {
-  readonly DatabaseSync: new (file: string) => { exec(sql: string): void; close(): void };
-}
 
 const guards = fileURLToPath(new URL('../../../packages/limpet/bundle/trial.cjs', import.meta.url));
 const esbuild = JSON.stringify(createRequire(import.meta.url).resolve('esbuild'));
@@ -115,17 +112,13 @@ describe('a trial', () => {
     expect([await tryCode(code), ports]).toEqual(['opened a connection', []]);
   });
 
-  test.each(['app.db', 'new.db', ':memory:'])(
-    'ends when it opens the database %s, on a Node that has SQLite',
-    async (name) => {
-      const sqlite = process.getBuiltinModule('node:sqlite') as SqliteModule | undefined;
-      const code = `new (require('node:sqlite').DatabaseSync)('${name}').exec("VACUUM INTO 'backup.db'");`;
-      const said = await tryCode(code, (folder) => {
-        const database = sqlite && new sqlite.DatabaseSync(join(folder, 'app.db'));
-        database?.exec("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')");
-        database?.close();
-      });
-      expect(said).toMatch(sqlite === undefined ? /node:sqlite/ : /^opened a database$/);
-    },
-  );
+  test.each(['app.db', 'new.db', ':memory:'])('ends when it opens the database %s', async (name) => {
+    const code = `new (require('node:sqlite').DatabaseSync)('${name}').exec("VACUUM INTO 'backup.db'");`;
+    const said = await tryCode(code, (folder) => {
+      const database = new DatabaseSync(join(folder, 'app.db'));
+      database.exec("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')");
+      database.close();
+    });
+    expect(said).toBe('opened a database');
+  });
 });

@@ -84,7 +84,7 @@ function whenQuiet(socket: Socket, quietMs: number, act: () => void): void {
   }, quietMs).unref();
 }
 
-/** The real timeout is a little longer than the one announced in `Keep-Alive: timeout`. Newer versions of Node add another second. */
+/** The real timeout is a little longer than the one announced in `Keep-Alive: timeout`. Node adds another second. */
 export function setKeepAliveTimeout(server: Pick<HttpServer, 'keepAliveTimeout'>, keepAliveMs: number): void {
   server.keepAliveTimeout = keepAliveMs + idleSlackMs;
 }

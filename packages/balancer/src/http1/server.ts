@@ -48,8 +48,7 @@ export function createHttp1Server(
   };
   void detectChunkJoining();
   const ignored = new WeakSet<IncomingMessage>();
-  // Node has this option since v22.21 and v24.9, but its types do not. Without it, v26 consumes the body of any request that looks like an
-  // upgrade, and the body is lost.
+  // Without this option, Node consumes the body of any request that looks like an upgrade, and the body is lost.
   Object.assign(options, {
     shouldUpgradeCallback: (request: IncomingMessage) => {
       try {

@@ -195,8 +195,6 @@ export const resetsMax = 500;
 export const controlFramesMax = 500;
 /** HTTP/2: frames that are malformed or empty, in the life of one connection. Above that, it is closed. */
 export const invalidFramesMax = 100;
-/** HTTP/2: a connection on which no stream begins or ends for so long is tested by `Http2StallDetector`. */
-export const stallCheckMs = 2_000;
 /** HTTP/2: at a stop, a client may take nothing from the kernel for this long. The window of a slow reader opens in steps of seconds. */
 export const stopPauseMs = 10_000;
 /** HTTP/2: streams refused because too many were open, in the life of one connection. Above that, it is closed. */

@@ -58,10 +58,7 @@ function parseVariables(text: string): Readonly<Record<string, string>> {
   return variables;
 }
 
-/**
- * Later files override earlier ones. Throws LIMPET_ENV_FILE. Unlike later versions, Node 20 also handles an `--env-file` after the script
- * name: it loads the file into this process, or exits with code 9 if it is missing.
- */
+/** Later files override earlier ones. Throws LIMPET_ENV_FILE. */
 export async function readEnvFiles(files: readonly string[]): Promise<Readonly<Record<string, string>>> {
   return Object.assign({}, ...files.map(readEnvFile));
 }

@@ -189,7 +189,7 @@ export const errorTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'cannot start {file}: node {node} does not run TypeScript by itself and the project has no tsx; npm install --save-dev tsx, or start the compiled .js file, or use node 22.18 or later',
+    text: 'cannot start {file}: node {node} does not run this TypeScript by itself and the project has no tsx; npm install --save-dev tsx, or start the compiled .js file',
   },
   LIMPET_ENV_FILE: {
     fault: 'operator',

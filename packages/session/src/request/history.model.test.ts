@@ -13,18 +13,15 @@ type Action =
   | { readonly kind: 'save' | 'rollback' | 'reload' | 'end' | 'failover' };
 
 const name = fc.constantFrom('a', 'b', 'c');
-const value = fc
-  .anything({
-    maxDepth: 3,
-    withBigInt: true,
-    withDate: true,
-    withMap: true,
-    withSet: true,
-    withTypedArray: true,
-    withSparseArray: true,
-  })
-  // Node 20 takes two invalid dates for different. The codec's tests cover them.
-  .filter((one) => isDeepStrictEqual(one, structuredClone(one)));
+const value = fc.anything({
+  maxDepth: 3,
+  withBigInt: true,
+  withDate: true,
+  withMap: true,
+  withSet: true,
+  withTypedArray: true,
+  withSparseArray: true,
+});
 const action: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ kind: fc.constantFrom('set', 'change', 'update', 'fail'), name, value }),
   fc.record({ kind: fc.constant('delete'), name }),

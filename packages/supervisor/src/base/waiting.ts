@@ -8,17 +8,11 @@ export interface Deferred<T> {
   readonly reject: (error: unknown) => void;
 }
 
-/** What `Promise.withResolvers` does from Node 22 on. */
+/** `Promise.withResolvers`, but a rejection before the promise is awaited does not end the process. */
 export function defer<T>(): Deferred<T> {
-  let resolve: Deferred<T>['resolve'] = () => {};
-  let reject: Deferred<T>['reject'] = () => {};
-  const promise = new Promise<T>((yes, no) => {
-    resolve = yes;
-    reject = no;
-  });
-  // A rejection before the promise is awaited must not end the process.
-  promise.catch(() => {});
-  return { promise, resolve, reject };
+  const deferred = Promise.withResolvers<T>();
+  deferred.promise.catch(() => {});
+  return deferred;
 }
 
 /** Resolves with the promise's value, or with `late` after `ms`. */

@@ -84,7 +84,7 @@ describe('exit status', () => {
 });
 
 describe('out of memory', () => {
-  // As Node 20 to 26 write them.
+  // As Node writes them.
   test.each([
     'FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory',
     'FATAL ERROR: Ineffective mark-compacts near heap limit Allocation failed - JavaScript heap out of memory',

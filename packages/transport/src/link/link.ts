@@ -142,7 +142,7 @@ export class SocketLink<In, Out> implements Link<In, Out> {
 
 const flush = (link: { flush(): void }): void => link.flush();
 
-/** The kernel limits a socket path to 107 bytes. Node 20 silently truncates longer ones, so two paths could collide. */
+/** The kernel limits a socket path to 107 bytes. */
 export const socketPathBytesMax = 100;
 
 /** The path of `file` in `folder`. Throws LIMPET_SOCKET_PATH when it is too long. */

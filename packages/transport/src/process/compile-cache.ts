@@ -6,24 +6,15 @@ import { setFlagsFromString } from 'node:v8';
 /** Node removes no entry, and each release folder adds one for each of its modules. Above this number the cache begins anew. */
 const cacheEntriesMax = 10_000;
 
-/** Node has these since v22.10. */
-interface CompileCacheApi {
-  enableCompileCache?(folder: string): unknown;
-  getCompileCacheDir?(): string | undefined;
-  flushCompileCache?(): void;
-}
-
-const node = module as CompileCacheApi;
-
 /**
  * Lets a restarted worker or balancer load its modules without compiling them again. A cache that the operator has set with NODE_COMPILE_CACHE, or
  * disabled with NODE_DISABLE_COMPILE_CACHE, stays as it is.
  */
 export function enableCompileCache(folder: string | undefined): void {
   // V8 reports less precise coverage for cached code.
-  if (folder === undefined || process.env.NODE_V8_COVERAGE || node.getCompileCacheDir?.() !== undefined) return;
-  node.enableCompileCache?.(folder);
-  const entries = node.getCompileCacheDir?.();
+  if (folder === undefined || process.env.NODE_V8_COVERAGE || module.getCompileCacheDir() !== undefined) return;
+  module.enableCompileCache(folder);
+  const entries = module.getCompileCacheDir();
   if (entries === undefined) return;
   try {
     const names = readdirSync(entries);
@@ -52,4 +43,4 @@ export async function compileEagerly<Loaded>(load: () => Promise<Loaded>): Promi
 }
 
 /** Call when the app has loaded. Node itself writes the cache only at an exit, which a killed worker never reaches. */
-export const flushCompileCache = (): void => node.flushCompileCache?.();
+export const flushCompileCache = (): void => module.flushCompileCache();

@@ -24,10 +24,7 @@ export function parseOpenFilesMax(limits: string): number {
   return soft === undefined ? Number.POSITIVE_INFINITY : Number(soft);
 }
 
-/**
- * The number of processors, limited by the cgroup quota (a container's `--cpus`). Newer versions of Node apply the quota themselves; Node
- * 20 does not.
- */
+/** The number of processors, limited by the quota of this cgroup and of its ancestors (a container's `--cpus`). */
 export const availableProcessors = (): number =>
   Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(readOrNull))));
 

@@ -12,8 +12,8 @@ const poolSizeDefault = 4;
  * Gives event loops priority over V8's helper threads. After a start or the first view change the compiler has half a second of work, which
  * would delay requests. On Linux niceness is per thread (setpriority(2)), and raising it needs no privilege.
  *
- * libuv's threads hash, compress and read files for the app, and keep their priority. Node 20 gives its threads no names, but it starts
- * V8's before all others: one for delayed tasks, and then the pool. `hiddenFlags`: Node's flags that `process.execArgv` no longer shows.
+ * libuv's threads hash, compress and read files for the app, and keep their priority. Node starts
+ * V8's threads before all others: one for delayed tasks, and then the pool. `hiddenFlags`: Node's flags that `process.execArgv` no longer shows.
  * Does nothing on other systems or if refused.
  */
 export function lowerHelperPriority(hiddenFlags: readonly string[] = []): void {

@@ -1,5 +1,4 @@
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { loadTls, readTlsFile, tlsVersionMin } from './certificates.ts';
 
@@ -31,24 +30,8 @@ export function trustOf({
   } catch (error) {
     throw new LimpetError('LIMPET_TLS', { file: caFile, why: 'it has no certificate in PEM' }, error);
   }
-  return { ...trust, ca: [...defaultAuthorities(), pem] };
-}
-
-/** The CA certificates that Node trusts by default. The option `ca` replaces them, so they must be listed again. */
-function defaultAuthorities(): readonly string[] {
-  // From Node 22.15 on. It includes those of --use-system-ca.
-  const { getCACertificates } = loadTls() as { getCACertificates?: () => string[] };
-  return [...(getCACertificates?.() ?? loadTls().rootCertificates), ...extraAuthorities()];
-}
-
-function extraAuthorities(): readonly string[] {
-  const file = process.env.NODE_EXTRA_CA_CERTS;
-  try {
-    return file ? [readFileSync(file, 'utf8')] : [];
-  } catch {
-    // Node has warned of the file at its start, and ignores it too.
-    return [];
-  }
+  // The option `ca` replaces the certificates that Node trusts by default, so they must be listed again.
+  return { ...trust, ca: [...loadTls().getCACertificates(), pem] };
 }
 
 /** Node's cipher list without RSA key exchange, which has no forward secrecy (RFC 9325 §4.1). */

@@ -42,7 +42,6 @@ export class StorageSigns {
     this.#used.watch([...this.#scope.ownFolders, '/proc', '/sys']);
     // A module that `--require` has loaded may be connected already.
     this.#hasServer = !this.#scope.ownsEarlyConnections && process.getActiveResourcesInfo().includes('TCPSocketWrap');
-    // Node 20 does not announce TLS connections on its diagnostics channel.
     observeCalls(Socket, 'prototype.connect', (socket: Socket, args: unknown[]) => {
       this.#onConnect(socket, args.flat()[0]);
       return false;

@@ -37,8 +37,8 @@ interface TracedRequests {
 }
 
 /**
- * Finds the request for which the current code runs. Beyond the first call of its handler that needs AsyncLocalStorage, which slows every
- * promise before Node 24. So it is on only for a while after a worker of the cluster has crashed, when another crash is likely.
+ * Finds the request for which the current code runs. Beyond the first call of its handler that needs AsyncLocalStorage, which costs time in
+ * every request. So it is on only for a while after a worker of the cluster has crashed, when another crash is likely.
  */
 export class CrashTracer {
   readonly #run: WorkerIdentity;

@@ -14,7 +14,7 @@ export type ListenRequest =
 const other: ListenRequest = { kind: 'other' };
 const portMax = 65_535;
 
-/** Reads the arguments as `net.Server.listen` of Node 20 to 26 does: a port wins over a path, no port at all is port 0. */
+/** Reads the arguments as `net.Server.listen` does: a port wins over a path, no port at all is port 0. */
 export function readListenArguments(args: readonly unknown[]): ListenRequest {
   const last = args.at(-1);
   const callback = typeof last === 'function' ? (last as () => void) : null;

@@ -16,7 +16,7 @@ export const vitePattern = /\/node_modules\/(?:rolldown-)?vite\/dist\//;
 /** The package that a path or file URL belongs to, or an empty string. */
 export const packageOf = (file: string): string => /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? '';
 
-/** Node 20 has no hook for ES modules but a loader thread, so the inspector lists their URLs. That takes about 70 µs for each module. */
+/** The inspector lists the URLs of ES modules, so no hook runs in the app's imports. That takes about 70 µs for each module. */
 export function listEsModules(): readonly string[] {
   const urls: string[] = [];
   const session = new Session();

@@ -33,6 +33,5 @@ export function markMainModule(): void {
 
 /** A helper thread frees finished compilations so late that malloc keeps their memory for good (packages/worker/DESIGN.md). */
 export function setWorkerFlags(): void {
-  // Node 20 does not have this compiler, and would complain of the flag.
-  if (!process.version.startsWith('v20.')) setFlagsFromString('--no-maglev-destroy-on-background');
+  setFlagsFromString('--no-maglev-destroy-on-background');
 }

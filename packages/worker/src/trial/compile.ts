@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
-import Module, { createRequire } from 'node:module';
+import Module, { createRequire, stripTypeScriptTypes } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { attempt } from '@limpet/core';
@@ -23,10 +23,9 @@ interface SoundFile {
 
 export type Compiled = SoundFile | { readonly fault: CompileFault };
 
-/** What the types of Node 20 lack. */
+/** What Node's types lack. */
 interface ModuleInternals {
   readonly prototype: { _compile(code: string, file: string, format?: string): unknown };
-  stripTypeScriptTypes?(code: string, options: { readonly mode: unknown }): string;
 }
 
 const node = Module as unknown as ModuleInternals;
@@ -88,7 +87,7 @@ function compileCommonJs(file: string): Compiled | 'es-module' {
     if (filename !== file) return Reflect.apply(_compile, this, args);
     compiled = 'es-module';
     if (format?.startsWith('module')) return undefined;
-    const code = format?.endsWith('typescript') ? stripTypes(given) : given;
+    const code = format?.endsWith('typescript') ? stripTypeScriptTypes(given) : given;
     compileFunction(code, wrapperParameters, { filename });
     const loads = listCertainLoads(code, 'script');
     compiled = { loads, missing: findMissingPackage(file, loads) };
@@ -107,9 +106,6 @@ function compileCommonJs(file: string): Compiled | 'es-module' {
     if (!wasLoaded) delete require.cache[file];
   }
 }
-
-const stripTypes = (code: string): string =>
-  node.stripTypeScriptTypes?.(code, { mode: Reflect.get(process.features, 'typescript') }) ?? code;
 
 const stopMark = 'limpet: linked';
 const dataUrl = (code: string): string => `data:text/javascript,${encodeURIComponent(code)}`;

@@ -89,11 +89,8 @@ export function guardAddons(): void {
 
 /** Node's own SQLite. A database in memory counts too, because a statement can name a file. */
 export function guardDatabases(): void {
-  const { emitWarning } = process;
-  // Node warns that the module is experimental, although the app may not use it.
-  Object.assign(process, { emitWarning: () => {} });
+  // An app's flags may have turned the module off.
   const sqlite = process.getBuiltinModule('node:sqlite') as object | undefined;
-  Object.assign(process, { emitWarning });
   for (const [name, value] of Object.entries(sqlite ?? {}))
     if (typeof value === 'function')
       Object.assign(Object(sqlite), { [name]: beforeCalls(value, () => endTrial(openedDatabase)) });

@@ -3,9 +3,6 @@ import { type ClientConnection, chat, type Incoming } from './connections.ts';
 import type { Act, Leaving, PlannedClient } from './plan.ts';
 import type { Site } from './site.ts';
 
-/** Node 26 never starts the later requests of a pipeline whose client has left. */
-const dropsLeftPipeline = Number.parseInt(process.versions.node, 10) >= 26;
-
 export interface SentRequest {
   readonly id: string;
   readonly incoming: Incoming;
@@ -116,9 +113,10 @@ export class Visitor {
     await this.site.until(() => client === 'leaves' || incoming.state !== 'open', `the response to ${id}`);
     if (incoming.state === 'declined') return;
     const isLeftInPipeline = client === 'leaves' && this.plan.act.kind === 'pipelines';
-    if (isLeftInPipeline && dropsLeftPipeline && this.site.host.cluster === null) return;
+    // Node never starts the later requests of a pipeline whose client has left.
+    if (isLeftInPipeline && this.site.host.cluster === null) return;
     await this.site.sees(id, 'request closed');
-    // Node 20 never closes a response that still waits behind another one when their connection ends.
+    // Node may never close a response that still waits behind another one when their connection ends.
     if (incoming.state === 'whole' || this.plan.act.kind !== 'pipelines') await this.site.sees(id, 'response closed');
   }
 

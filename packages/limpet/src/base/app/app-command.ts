@@ -271,7 +271,7 @@ class CommandResolver {
   /** Adds tsx for a TypeScript file, unless the user has chosen a loader. `isNodeNamed`: Node's own type stripping is such a choice. */
   #withLoader(file: string, nodeArgs: Words, isNodeNamed = false): AppFile {
     const given = [...nodeArgs, ...this.#settings.nodeArgs, this.#variables.NODE_OPTIONS].join(' ');
-    const isNative = isNodeNamed && Boolean((process.features as { typescript?: unknown }).typescript);
+    const isNative = isNodeNamed && Boolean(process.features.typescript);
     if (isNative || typescriptLoaderPattern.test(given)) return { file, nodeArgs };
     return { file, nodeArgs: [...nodeArgs, ...resolveAppFile(file, this.#folder).nodeArgs] };
   }

@@ -37,7 +37,7 @@ const topLevelAwaitPattern = /^(?:(?:export )?(?:const|let|var) .*= |for )?await
 export function resolveAppFile(
   written: string,
   folder: string,
-  native: boolean = Boolean((process.features as { typescript?: unknown }).typescript),
+  native: boolean = Boolean(process.features.typescript),
 ): AppFile {
   const file = findFile(written, folder);
   const ending = extname(file);
