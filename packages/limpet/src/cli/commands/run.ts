@@ -78,7 +78,7 @@ export function readRunLine({ words, rest }: Pick<Invocation, 'words' | 'rest'>)
     throw usageError("limpet run needs a command, as in limpet run 'node seed.js'. To serve an app, use limpet start");
   if (!/\s/.test(first) && scriptEndingPattern.test(first))
     throw usageError(
-      `did you mean limpet start ${shellWord(first)}? To run that file once, use limpet run ${shellWord(`node ${formatCommand(all)}`)}`,
+      `did you mean limpet start ${shellWord(first)}? To run that file once, use limpet run ${shellWord(`node ${shellWord(first)}`)}`,
     );
   return all.length === 1 ? first : formatCommand(all);
 }
