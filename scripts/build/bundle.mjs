@@ -31,12 +31,15 @@ const imported = Object.values(exports)
   .map((entry) => basename(entry.default, '.js'));
 const modules = { ...Object.fromEntries(imported.map((name) => [name, `limpet/dist/library/${name}.js`])), ...started };
 
-/** Dependencies are not bundled, so that an app with the same ones shares them. */
+/**
+ * Dependencies are not bundled, so that an app with the same ones shares them. `cookie` is, because it is an ES module that apps load with
+ * Limpet, and Jest turns only Limpet's own folder into CommonJS (docs/sessions.md).
+ */
 const registry = {
   name: 'registry',
   setup(context) {
     context.onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
-      kind === 'entry-point' || path.startsWith('@limpet/') ? null : { path, external: true },
+      kind === 'entry-point' || path.startsWith('@limpet/') || path === 'cookie' ? null : { path, external: true },
     );
   },
 };

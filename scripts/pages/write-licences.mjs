@@ -47,6 +47,12 @@ ${rows.join('\n')}
 
 What the dashboard is built from, Preact and a typeface (OFL-1.1) among it, has its licences beside it in the package, in
 \`node_modules/limpet/packages/dashboard/dist/\`.
+
+Limpet's own files contain [cookie](https://www.npmjs.com/package/cookie), under this licence:
+
+\`\`\`text
+${readFileSync(fileOf('node_modules/cookie/LICENSE'), 'utf8').trim()}
+\`\`\`
 `;
 }
 

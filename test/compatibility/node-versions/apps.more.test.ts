@@ -29,7 +29,7 @@ const here = (port: number) => ({ address: '127.0.0.1', family: 'IPv4', port });
 const asClient = { ip: '203.0.113.7', protocol: 'https' };
 
 describe('an unchanged app', () => {
-  const apps: [name: string, file: string, expected: object, nodeArgs?: readonly string[]][] = [
+  const apps: [name: string, file: string, expected: object][] = [
     [
       'node:http, ESM',
       'plain.mjs',
@@ -41,13 +41,13 @@ describe('an unchanged app', () => {
     ['Fastify', 'fastify.mjs', { ...asClient, node: 'n1' }],
     ['Koa', 'koa.mjs', { ...asClient, secure: true, address: everywhere(3000) }],
     ['Hono', 'hono.mjs', { ip: '203.0.113.7', forwarded: '203.0.113.7', address: everywhere(3000) }],
-    ['TypeScript', 'typed.ts', { node: 'n1', address: everywhere(8080) }, []],
+    ['TypeScript', 'typed.ts', { node: 'n1', address: everywhere(8080) }],
     ['listen(0)', 'zero.mjs', {}],
     ['listen({ port, host })', 'options.mjs', { address: here(3000) }],
     ['listen(port, host, callback)', 'host-callback.mjs', { address: here(3000) }],
   ];
-  test.each(apps)('sees what it would see without Limpet: %s', async (_name, file, expected, nodeArgs = []) => {
-    const worker = await serveApp(file, { nodeArgs });
+  test.each(apps)('sees what it would see without Limpet: %s', async (_name, file, expected) => {
+    const worker = await serveApp(file);
     const response = await worker.ask('/', { headers: forwarded });
     expect(response.status, response.body).toBe(200);
     expect(JSON.parse(response.body)).toMatchObject(expected);

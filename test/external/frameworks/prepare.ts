@@ -24,10 +24,10 @@ async function run(command: string, folder: string, env: { readonly [name: strin
 /** Installs the packages, and puts the built Limpet among them. */
 export async function install(): Promise<void> {
   await installLocked(suiteFolder);
-  // A copy, as npm would install it: bundlers treat a link as the app's own source. An app loads none of Limpet's dependencies but `cookie`.
+  // A copy, as npm would install it: bundlers treat a link as the app's own source. An app loads none of Limpet's dependencies.
   const limpet = join(modules, 'limpet');
   rmSync(limpet, { recursive: true, force: true });
-  for (const path of ['package.json', 'packages/limpet/bundle', 'node_modules/cookie'])
+  for (const path of ['package.json', 'packages/limpet/bundle'])
     cpSync(join(repository, path), join(limpet, path), { recursive: true });
 }
 

@@ -15,7 +15,7 @@ beforeAll(async () => {
     'jest@30',
     'jest-environment-jsdom@30',
     '@babel/plugin-transform-modules-commonjs@7',
-    'vitest@4',
+    'vitest@5',
     'supertest',
   ];
   await install(folder, [
