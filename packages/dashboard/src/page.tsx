@@ -35,8 +35,8 @@ export function Page({ live }: { live: LiveState }) {
   }, [link]);
   const sent = (action: PendingAction, why: string | null = null): void => {
     setRefusal(why);
-    // Refusals and the map are at the top; pools and jobs show the effect in their own tables. A smooth scroll would end too low,
-    // because the browser moves its target down by each card that appears meanwhile.
+    // Refusals and the map are at the top; pools and jobs show the effect in their own tables. A smooth scroll can end too low
+    // if a card appears above meanwhile.
     if (why !== null || !('pool' in action || 'job' in action)) window.scrollTo(0, 0);
   };
   const operate: ActionHandler = (action) => {

@@ -101,11 +101,16 @@ test('with smooth scrolling, the kill of the only node brings "No node serves" i
   await operate(cluster, 'scale', '1');
   await page.getByRole('button', { name: 'kill n2' }).waitFor({ state: 'detached' });
   await press('kill n1');
-  await page.getByLabel('Start it again').selectOption('in 2 min');
   expect(await page.evaluate(() => scrollY)).toBeGreaterThan(0);
+  await page.getByLabel('Start it again').selectOption('in 2 min');
+  // Where a gliding page stops depends on the frame in which the card appears. A page that is at its top by then stays there.
+  const closedAt = page
+    .locator('dialog')
+    .evaluate((dialog) => new Promise((resolve) => dialog.addEventListener('close', () => resolve(scrollY))));
   await press('Kill n1');
+  expect(await closedAt).toBe(0);
   await expectText('.nothing', /No node serves.*kept down/);
-  await expect.poll(() => page.evaluate(() => scrollY), { timeout: hangMs }).toBe(0);
+  expect(await page.evaluate(() => scrollY)).toBe(0);
   await savePicture('outage');
   await expectText('.timeline', /n1: any sessions in its memory have ended, kept down/);
   expect(await textOf('body')).not.toMatch(keptSessions);

@@ -147,7 +147,7 @@ describe('with the session log', () => {
     const page = await signIn(await (await openWindow()).newPage(), cluster.url, 'ann');
     while (!page.url().endsWith('?full')) await press(page, 'Grow it');
     await expectText(page, '[role=alert]', 'is whole');
-    await operate(cluster, 'kill', await page.locator('.cluster [data-node]').first().innerText());
+    await operate(cluster, 'kill', await page.locator('.cluster [data-node]').first().innerText(), '--for', '5m');
     await expectText(page, '#banner', /died .* is whole/);
     expect((await page.locator('body').innerText()).match(/is whole/g)).toHaveLength(1);
   });
