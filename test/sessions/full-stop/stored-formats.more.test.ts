@@ -28,6 +28,7 @@ import { loadKeys } from '../../../packages/supervisor/src/settings/keys.ts';
 import { Client } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { eventOf } from '../../support/full-stop.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { startWithoutLimpet } from '../stores/account-machines.ts';
 import { forTest } from '../stores/servers.ts';
 
@@ -108,6 +109,7 @@ describe.each([
   ['0.10.0', storedBy('f2c3ccb0/own'), 8],
   ['1.0.0', storedBy('0869cfcc/own'), 8],
   ['2.0.0', storedBy('83693867/own'), 8],
+  ['3.0.0', storedBy('fa1bc10e/own'), 8],
 ])('the sessions that Limpet %s has stored', (_, stored, sessions) => {
   async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
     const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
@@ -173,6 +175,7 @@ describe.each([
   ['0.10.0', storedBy('f2c3ccb0/adopted')],
   ['1.0.0', storedBy('0869cfcc/adopted')],
   ['2.0.0', storedBy('83693867/adopted')],
+  ['3.0.0', storedBy('fa1bc10e/adopted')],
 ])('the adopted sessions that Limpet %s has stored', (_, stored) => {
   const app = fileURLToPath(new URL('../../apps/sessions/unchanged.cjs', import.meta.url));
 
@@ -300,4 +303,29 @@ describe('the sessions that Limpet 0.3.0 has shared with connect-redis', () => {
     await new Client(cluster.url).get('/clear');
     expect(await clickAt(other)).toEqual(['nobody', 'nobody', 'nobody']);
   });
+});
+
+describe('the jobs that Limpet 3.0.0 has stored', () => {
+  const stored = storedBy('fa1bc10e/jobs');
+
+  test.each(['saved', 'killed'])(
+    'keep their last results, and only the one without a schedule starts: %s',
+    async (name) => {
+      const folder = folderOf(stored, name);
+      const { jobs } = readJson(stored(name, 'run', 'jobs.json'));
+      const flags = jobs.flatMap(({ line }: { line: string }) => ['--job', line]);
+      const cluster = await startCluster({ folder, nodes: 2, flags });
+      await waitUntil(() => existsSync(join(folder, 'worker.txt')));
+      const shown = (await cluster.status()).jobs;
+      expect(shown).toMatchObject([
+        { id: 'j1', schedule: null, state: 'running' },
+        { id: 'j2', schedule: '0 0 29 2 *', state: 'waiting', lastEnd: jobs[1].lastEnd },
+      ]);
+      await cluster.stop();
+      expect([readFileSync(join(folder, 'worker.txt'), 'utf8'), existsSync(join(folder, 'report.txt'))]).toEqual([
+        'started\n',
+        false,
+      ]);
+    },
+  );
 });
