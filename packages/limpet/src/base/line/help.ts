@@ -22,7 +22,7 @@ export function formatHelp(groups: CommandGroups, version: string, columns: numb
     '',
     ...wrap('limpet <command> -h shows options and examples, limpet --version the version.', width, 0),
     ...wrap(
-      'Begin with limpet start app.js, and in another terminal: limpet status, limpet kill n2, limpet stop.',
+      'Begin with limpet start app.js, and in another terminal: limpet status, limpet kill n1, limpet stop.',
       width,
       0,
     ),
