@@ -82,7 +82,7 @@ const guides = {
   sessionSync: '[Where the session log is](guarantees.md#where-the-session-log-is)',
   storeFailureMode: '[When Redis fails](stores.md#when-redis-fails)',
   connectRedis: '[From connect-redis](migration.md#from-connect-redis)',
-  allMachines: '[Messages and jobs](stores.md#messages-and-jobs)',
+  allMachines: '[Messages and timers](stores.md#messages-and-timers)',
   tlsCert: '[TLS](http.md#tls)',
   proxyProtocol: '[Behind a proxy](http.md#behind-a-proxy)',
   behindFront: '[Several apps](production.md#several-apps)',
