@@ -4,19 +4,24 @@ import { fileURLToPath } from 'node:url';
 import { flagOf, optionNames } from '../../packages/config/dist/options/options.js';
 import { sessionIdAdvice } from '../../packages/limpet/dist/base/line/flag-values.js';
 import { commandGroups } from '../../packages/limpet/dist/cli/cli.js';
-import { faultTable } from '../../packages/limpet/dist/drill/fault-kinds.js';
 import { cell, code } from './markdown-text.mjs';
 
 /** For a command that a guide describes, the page has only the summary of the help, and this link. */
 const guides = {
   start: '[Running an app](running.md)',
+  stop: '[A full stop](guarantees.md#a-full-stop)',
   restart: '[A rolling restart](deploys.md#a-rolling-restart)',
   reload:
     '[Change the configuration](production.md#change-the-configuration) and [Load new code](running.md#load-new-code)',
+  run: '[Run a command once](running.md#run-a-command-once)',
+  upgrade: '[Upgrades](upgrades.md)',
+  check: '[Check your settings](configuration.md#check-your-settings)',
   service: '[Production](production.md)',
   deploy: '[Deploys](deploys.md)',
+  rollback: '[Go back](deploys.md#go-back)',
   canary: '[A canary](deploys.md#a-canary)',
   receive: '[From a git push to a deploy](pushes.md)',
+  status: '[The status](monitoring.md#the-status)',
   dashboard: '[The dashboard](monitoring.md#the-dashboard)',
   logs: '[Logs](monitoring.md#logs)',
 };
@@ -35,18 +40,21 @@ function formatOptions({ options }) {
   return `It takes these [options](configuration.md): ${listOf(options.map((name) => code(flagOf(name))))}.`;
 }
 
-/** The help of `drill --only` lists all faults in one sentence, which the page turns into a table. */
-const isFaultFlag = (name, flag) => name === 'drill' && flag === '--only';
-const faultRows = Object.entries(faultTable).map(([kind, { means }]) => `| ${code(kind)} | ${cell(means)} |`);
+const groups = Object.entries(commandGroups);
+const commands = groups.flatMap(([, some]) => some);
+
+/** A flag that several commands share is explained at the first of them. */
+function explainFlag(name, { flag, means }) {
+  if (name === 'drill' && flag === '--only') return 'Faults to inject, separated by commas. The help lists them.';
+  const first = commands.find(({ flags }) => flags.some((one) => one.flag === flag && one.means === means));
+  return first.name === name ? cell(means) : `As in [${first.name}](#limpet-${first.name}).`;
+}
 
 function formatCommand(command) {
   const { name, usage, summary, about, flags } = command;
   const rows = flags
     .filter((one) => !isJson(one) && !one.isHidden)
-    .map(({ flag, placeholder, means }) => {
-      const text = isFaultFlag(name, flag) ? 'Faults to inject, from the table below, separated by commas.' : means;
-      return `| ${cell(code(`${flag} ${placeholder}`.trim()))} | ${cell(text)} |`;
-    });
+    .map((one) => `| ${cell(code(`${one.flag} ${one.placeholder}`.trim()))} | ${explainFlag(name, one)} |`);
   return [
     `### limpet ${name}`,
     `\`\`\`text\nlimpet ${usage}\n\`\`\``,
@@ -54,17 +62,12 @@ function formatCommand(command) {
       ? `This command ${cell(summary)}. See ${guides[name]}.`
       : cell(about.replace(sessionIdAdvice, '').trim()),
     rows.length === 0 ? '' : `| flag | what it does |\n|---|---|\n${rows.join('\n')}`,
-    flags.some(({ flag }) => isFaultFlag(name, flag))
-      ? `| fault | what it is |\n|---|---|\n${faultRows.join('\n')}`
-      : '',
     formatOptions(command),
   ]
     .filter((part) => part !== '')
     .join('\n\n');
 }
 
-const groups = Object.entries(commandGroups);
-const commands = groups.flatMap(([, some]) => some);
 const namesWhere = (holds) => listOf(commands.filter(holds).map(({ name }) => code(name)));
 const formatIndexRow = ([task, some]) =>
   `| ${task} | ${some.map(({ name }) => `[${name}](#limpet-${name})`).join(', ')} |`;

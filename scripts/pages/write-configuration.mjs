@@ -82,6 +82,8 @@ const guides = {
   sessionSync: '[Where the session log is](guarantees.md#where-the-session-log-is)',
   storeFailureMode: '[When Redis fails](stores.md#when-redis-fails)',
   connectRedis: '[From connect-redis](migration.md#from-connect-redis)',
+  killSignal: '[How the app ends](running.md#how-the-app-ends)',
+  adoptSessions: '[Migration](migration.md)',
   allMachines: '[Messages and timers](stores.md#messages-and-timers)',
   tlsCert: '[TLS](http.md#tls)',
   proxyProtocol: '[Behind a proxy](http.md#behind-a-proxy)',
