@@ -195,7 +195,8 @@ describe('a service of 3.0.0 on an older Node', () => {
   async function installOlderNode(major: number): Promise<string> {
     const folder = `/opt/node-${major}`;
     await runOnMachine('cp -aT "$1" "$2"', '/', await olderNodeOf(major), host.pathOf(folder));
-    await host.run(`ln -sf ${folder}/bin/node /srv/node-${major}`);
+    // npm reads its settings beside the Node that runs it.
+    await host.run(`ln -sf ${folder}/bin/node /srv/node-${major}\ninstall -D /usr/etc/npmrc ${folder}/etc/npmrc`);
     onTestFinished(async () => void (await installNode('/srv/own-node')));
     await installNode(`/srv/node-${major}`);
     return await host.run('node -p process.versions.node');
