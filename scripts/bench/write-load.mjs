@@ -1,18 +1,10 @@
 // The load of the benchmarks of costs: closed loops of requests that each add 1 to a counter in their session.
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuOf, exchange } from './cluster.mjs';
+import { exchange } from './cluster.mjs';
 
 const users = Number(process.env.USERS ?? 64);
 const connections = Math.min(users, 64);
-const rounds = Number(process.env.ROUNDS ?? 10);
-const perRound = Number(process.env.REQUESTS ?? 5_000);
-/** Warms up the JIT, in rounds, so that no setup has been idle for longer than the others when the measurement begins. */
-const [warmUp, warmUpRounds] = [Math.max(30_000, 2 * users), 15];
-/** Work that follows a response counts too, such as a buddy's reading of the log. */
-const afterRoundMs = 150;
-
-export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
 
 /** One request in `writeEvery` writes, and so does each user's first. Every response is checked. */
 export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1, agent: own }, userCount = users) {
@@ -60,28 +52,4 @@ export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1
     return count * perPage;
   };
   return { run, runAt, close: () => agent.destroy() };
-}
-
-/**
- * Gives for each setup (`{ url, pids }`, by name) the processor time of a request at full load, in microseconds. It is a mean: a median
- * would leave out full collections. The setups take turns, so that other work on the machine affects all alike.
- */
-export async function compareAtFullLoad(setups) {
-  const all = setups.map(([name, setup]) => ({ name, pids: setup.pids, load: createLoad(setup), us: 0 }));
-  const spent = ({ pids }) => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
-  try {
-    for (let round = 0; round < warmUpRounds; round += 1)
-      for (const { load } of all) await load.run(warmUp / warmUpRounds);
-    for (let round = 0; round < rounds; round += 1) {
-      for (const one of round % 2 === 0 ? all : all.toReversed()) {
-        const before = spent(one);
-        await one.load.run(perRound);
-        await sleep(afterRoundMs);
-        one.us += (spent(one) - before) / perRound / rounds;
-      }
-    }
-  } finally {
-    for (const { load } of all) load.close();
-  }
-  return new Map(all.map(({ name, us }) => [name, us]));
 }

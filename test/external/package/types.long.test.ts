@@ -12,7 +12,7 @@ const folder = folderForFile();
 
 beforeAll(async () => {
   writeFiles(folder, { 'package.json': '{}' });
-  const untyped = ['express', 'express-session', 'koa', 'cors', 'supertest', 'node@20'].map((name) => `@types/${name}`);
+  const untyped = ['express', 'express-session', 'koa', 'cors', 'supertest', 'node@26'].map((name) => `@types/${name}`);
   const typed = ['fastify', '@fastify/session', 'hono', 'socket.io'];
   // The oldest TypeScript that the manual names.
   await install(folder, [await pack(folder), 'typescript@5.8', ...untyped, ...typed]);
