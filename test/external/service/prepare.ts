@@ -61,11 +61,11 @@ export function imageOf(suite: string): Promise<string> {
   return cached(`test-host-${suite}${digest}.tar`, '"$1" image "$file" "$2"', tmpdir(), hostScript, suite);
 }
 
-/** The folder of conda-forge's build of a Node on which earlier releases run. */
+/** The folder of conda-forge's build of a Node on which earlier releases run. It works at `/opt/node-<major>`. */
 export const olderNodeOf = (major: number): Promise<string> =>
   cached(
     `node-${major}`,
-    'rm -rf "$file.new" && micromamba create --yes --quiet --prefix "$file.new" --channel conda-forge "nodejs=$1" && mv "$file.new" "$file"',
+    'rm -rf "$file.new" && micromamba create --yes --quiet --prefix "$file.new" --relocate-prefix "/opt/node-$1" --channel conda-forge "nodejs=$1" && mv "$file.new" "$file"',
     tmpdir(),
     String(major),
   );

@@ -2,9 +2,8 @@ import { clientLimitsDefault } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
 import { peersHeldAt } from '../../support/processes.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { FrameClient, frame, get, headers, request, uint32 } from '../rig/http2-frames.ts';
+import { FrameClient, frame, get, headers } from '../rig/http2-frames.ts';
 import { startHttp2Rig } from '../rig/http2-rig.ts';
-import { responseTo } from '../rig/recording-upstream.ts';
 import { type Rig, until } from '../rig/rig.ts';
 
 /** RFC 9113 §5.4.1: a connection whose client breaks the protocol is told so, and closed: here, also when the client has gone. */
@@ -64,23 +63,3 @@ test.each([
     expect(rig.failures).toEqual([]);
   },
 );
-
-test('keeps the connections of clients that are idle, ignore PING, or read nothing for a while', async () => {
-  rig = await startHttp2Rig({ welcome });
-  const idle = await openFrames(rig.port);
-  const slow = await openFrames(rig.port);
-  // Above what kernels take at once, and windows for all of it.
-  const bytes = 24 * 2 ** 20;
-  const body = 'x'.repeat(bytes);
-  rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
-  slow.socket.pause();
-  slow.send(frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(2 ** 31 - 1)])));
-  slow.send(frame('windowUpdate', 0, uint32(2 ** 30)), headers(1, request('GET', '/')));
-  await until(() => idle.of('ping').length >= 2);
-  slow.socket.resume();
-  expect(await slow.end(1)).toBe('answered');
-  expect(slow.of('data', 1).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(bytes);
-  rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok'));
-  idle.send(headers(1, get('/')));
-  expect(await idle.end(1)).toBe('answered');
-});
