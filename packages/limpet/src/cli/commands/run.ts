@@ -107,7 +107,7 @@ async function planLaunch(call: Invocation, service: Service, release: string | 
   if (folder === null) throw serviceError(`the app's folder ${workingFolderOf(service)} is missing`);
   // A configuration file that is a module sees the variables and the folder of this process.
   for (const name of Object.keys(process.env)) delete process.env[name];
-  Object.assign(process.env, variables);
+  for (const [name, value] of Object.entries(variables)) process.env[name] = value;
   process.chdir(folder);
   const config = await planNextStart({ ...call, environment: process.env, folder }, startArguments(service));
   return (await import('@limpet/supervisor')).planRunLaunch(config, release);
