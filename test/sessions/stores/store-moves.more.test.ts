@@ -13,7 +13,10 @@ const app = `
   const session = require('express-session'), app = require('express')(), url = process.env.CONNECT_REDIS;
   const client = url && require('redis').createClient({ url }).on('error', () => {});
   client?.connect();
-  const store = client && new (require('connect-redis').RedisStore)({ client });
+  // connect-redis exports itself only to import, so this names its file.
+  const manifest = require('node:module').findPackageJSON('connect-redis', __filename);
+  const { RedisStore } = require(manifest.replace('package.json', 'dist/connect-redis.js'));
+  const store = client && new RedisStore({ client });
   app.use('/own', require('limpet').session());
   app.use(session({ store, secret: 'a secret', resave: false, saveUninitialized: false, cookie: { maxAge: 3600000 } }));
   app.get(/in$/, (req, res) => res.send((req.session.user = req.query.user)));

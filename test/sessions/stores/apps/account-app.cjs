@@ -7,7 +7,13 @@ let store;
 if (url && !__filename.endsWith('dropped.cjs')) {
   const client = require('redis').createClient({ url });
   client.on('error', () => {}).connect();
-  store = new (require('connect-redis').RedisStore)({
+  // connect-redis exports itself only to `import`, so this names its file.
+  const { RedisStore } = require(
+    require('node:module')
+      .findPackageJSON('connect-redis', __filename)
+      .replace('package.json', 'dist/connect-redis.js'),
+  );
+  store = new RedisStore({
     client,
     prefix,
     ttl: ttl && (hasNoMaxAge ? Number(ttl) : () => Number(ttl)),
