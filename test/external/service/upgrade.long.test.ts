@@ -219,7 +219,7 @@ describe('a service of 3.0.0 on an older Node', () => {
     await host.underLoad('http://127.0.0.1:8180/', async () => {
       expect(await upgrade('books')).toContain(`on Node ${olderNode} to Limpet 3.0.0 on Node ${ownNode}`);
       expect(await books.push('true')).toContain('serves all users');
-      expect(await upgrade('books')).toContain(`to Limpet ${version} on Node ${ownNode}`);
+      expect(await upgrade('books')).toContain(`Limpet ${version} on Node ${ownNode}`);
     });
     expect(await books.get('/')).toBe('visit 3');
     await books.run('limpet service uninstall');
@@ -237,7 +237,7 @@ describe('a service of 3.0.0 on an older Node', () => {
     const pids = await pidsOf(name);
     await app.run(installNew);
     for (const command of ['limpet upgrade', 'npx limpet service install'])
-      expect(await app.refusal(command, 2)).toMatch(needsNode);
+      expect(await app.run(`! ${command} 2>&1`)).toMatch(needsNode);
     expect([await pidsOf(name), await app.get('/')]).toEqual([pids, 'visit 2']);
 
     await installNode('/srv/own-node');

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { createRequire } from 'node:module';
+import { createRequire, registerHooks } from 'node:module';
+import { pathToFileURL } from 'node:url';
 import type { SessionMiddleware } from '@limpet/session';
 import { DrillEndpoint } from '@limpet/worker/drill-endpoint';
 import { type BaselineNodePlan, planVariable } from './setup.ts';
@@ -9,7 +10,6 @@ import { type BaselineNodePlan, planVariable } from './setup.ts';
 
 interface Libraries {
   readonly 'express-session': (options: object) => SessionMiddleware;
-  readonly 'connect-redis': { readonly RedisStore: new (options: object) => object };
   readonly redis: { createClient(options: object): { connect(): Promise<object> } };
 }
 
@@ -18,7 +18,13 @@ const load = createRequire(libraries) as <K extends keyof Libraries>(library: K)
 
 async function openStore(url: string): Promise<object> {
   const client = await load('redis').createClient({ url }).connect();
-  return new (load('connect-redis').RedisStore)({ client });
+  // connect-redis can only be imported, and `import` would look for it beside Limpet.
+  const [library, parentURL] = ['connect-redis', pathToFileURL(libraries).href];
+  const hooks = registerHooks({
+    resolve: (specifier, context, next) => next(specifier, specifier === library ? { ...context, parentURL } : context),
+  });
+  const { RedisStore } = await import(library).finally(() => hooks.deregister());
+  return new RedisStore({ client });
 }
 
 // The endpoint's name serves as the shared secret, so that each node accepts the others' cookies.

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { findPackageJSON } from 'node:module';
 import { join } from 'node:path';
 import { packageFiles } from '../../package-files.ts';
 import { randomEndpoint } from '../endpoint.ts';
@@ -62,8 +62,7 @@ const librariesOf = (folder: string): string => join(folder, 'app.js');
 function missingLibrary(folder: string, names: readonly string[]): string | null {
   const missing = names.filter((name) => {
     try {
-      createRequire(librariesOf(folder)).resolve(name);
-      return false;
+      return findPackageJSON(name, librariesOf(folder)) === undefined;
     } catch {
       return true;
     }
