@@ -87,6 +87,8 @@ describe('with sealed cookies', () => {
     await run(cluster, `npm run kill -- ${await page.locator('.cluster [data-node]').first().innerText()}`);
     await expectText(page, '#banner', /died .* your session is in your cookie\.$/);
     await cluster.settled();
+    await page.reload();
+    expect(await page.locator('#banner').innerText()).toContain(' died ');
     // Limpet renews a cookie after a twentieth of the idle limit.
     await spanOf(3_100);
 

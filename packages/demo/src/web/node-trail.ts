@@ -37,6 +37,11 @@ export function startTrail(req: Request, res: Response): void {
   }
 }
 
+/** Call before a kill. A late poll may have left another node in the cookie than the page has named. */
+export function watchNode(res: Response, node: string): void {
+  if (isSealed()) writeCookie(res, { seen: { node, at: Date.now() } });
+}
+
 /** Records when the serving node has changed, and whether the previous one died. */
 export function recordMove(req: Request, res: Response, next: NextFunction): void {
   if (nodeName !== null && sessionOf(req).account !== undefined) {

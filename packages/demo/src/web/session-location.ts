@@ -48,10 +48,10 @@ export function cookieBytesOf(req: Request): number {
   return (req.headers.cookie ?? '').split(/; */).find((cookie) => cookie.startsWith(start))?.length ?? 0;
 }
 
-/** When `node` last died (milliseconds since the epoch), null when nothing is known of a death. */
+/** When `node` last died (whole milliseconds since the epoch), null when nothing is known of a death. */
 export function diedAt(node: string, now: number): number | null {
   const ago = runtime().diedAgoMs?.(node) ?? null;
-  return ago === null ? null : now - ago;
+  return ago === null ? null : Math.round(now - ago);
 }
 
 /** The node that served the session last. It is written only on a change, so that page views do not write the session. */
