@@ -174,6 +174,13 @@ describe('a push with --migrate', () => {
     expect(await app.get('/')).toBe('a: a b c');
   });
 
+  test('is refused if the migration puts a copy in place of a shared file', async () => {
+    await app.run("limpet service install --migrate 'cp .env copy && mv copy .env'");
+    expect(await app.push('echo copied >release')).toMatch(/Nothing was deployed: .* in place of the shared \.env/);
+    await app.run("limpet service install --migrate 'python3 manage.py migrate'");
+    expect(await app.get('/')).toBe('a: a b c');
+  });
+
   test('comes before the test, and is named by a quick rollback too', async () => {
     await app.run("limpet service install --keep-old 1h --test 'curl -fsS $BASE_URL | grep -w t && test ! -e broken'");
     expect(await app.push(`${change('t')}\ntouch broken`)).toMatch(/t: a b c t.*test has failed.*stays migrated/s);
