@@ -121,7 +121,7 @@ describe('the second site', () => {
 
     host.write('/srv/shop/limpet.config.yaml', 'proxyProtocol: on\ntrustProxy: 10.0.0.1\n');
     expect(await host.refusal(installWiki)).toContain('--proxy-protocol off');
-    await host.run('rm limpet.config.yaml\nnpm install ../2.0.0.tgz');
+    await host.run('rm limpet.config.yaml\nnpm install ../3.0.0.tgz');
     expect(await host.refusal(installWiki)).toContain('its Limpet is too old. Install this version in /srv/shop');
     await host.run(`npm install ./${tarballName}\nsystemctl stop shop`);
     expect(await host.refusal(installWiki)).toContain('systemctl start shop');

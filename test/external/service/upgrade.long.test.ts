@@ -9,10 +9,10 @@ import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { olderNodeOf, queuePackages, runOnMachine, setupMs, tarballName, version } from './prepare.ts';
 
-/* `limpet upgrade`. The services begin with 2.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
+/* `limpet upgrade`. The services begin with 3.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
 const host = new TestHost();
-const former = '/srv/2.0.0.tgz';
+const former = '/srv/3.0.0.tgz';
 const installNew = `npm install /srv/shop/${tarballName}`;
 const ownNode = process.versions.node;
 
@@ -81,7 +81,7 @@ describe('a site with --domain', () => {
 
     try {
       expect(await upgrade('chat')).toContain(
-        `from Limpet 2.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+        `from Limpet 3.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
       );
       await upgrade('chat');
     } finally {
@@ -121,7 +121,13 @@ describe('a service of 1.0.0 with --domain, and without --nodes', () => {
     expect(await visit()).toBe('visit 1');
   });
 
-  test('keeps its nodes and its sessions through 2.0.0, and is told first that its next start has neither', async () => {
+  test('keeps its nodes and its sessions through 2.0.0 and 3.0.0, and is told first that its next start has neither', async () => {
+    await wiki.run('npm install /srv/2.0.0.tgz');
+    await upgrade('wiki');
+    await wiki.run(installNew);
+    expect((await wiki.refusal('limpet upgrade')).replace(/\s+/g, ' ')).toMatch(
+      /Limpet 2\.0\.0\. Run: systemctl restart wiki/,
+    );
     await wiki.run(`npm install ${former}`);
     await upgrade('wiki');
     await wiki.run(installNew);
@@ -155,7 +161,7 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('visit 1');
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
-    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+2\.0\.0.*limpet\s+upgrade/s);
+    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+3\.0\.0.*limpet\s+upgrade/s);
     await orders.run(installNew);
     // The unit changes, so this also restarts the service.
     await underLoad(() => orders.run('npx limpet service install'));

@@ -82,6 +82,8 @@ async function startExamples(nodes: number, flags: readonly string[] = []): Prom
       .replace(/(--for|--within) \w+/, '$1 1s')
       .replace(/^limpet (?:deploy|canary promote)\b.*/, '$& --over 1s')
       .replace(/^limpet logs .*-f$/, 'timeout 2 $& || test $? = 124')
+      .replace('npx knex migrate:latest', 'node --version')
+      .replace(/^limpet run sh$/, 'echo true | $&')
       .replace('xdg-open', 'curl -fsS')
       .replace(/^limpet top.*/, '(sleep 2; printf q) | script -eqc "$&" /dev/null');
     const script = `${(around[line] ?? '%').replace('%', () => own)}\n${line.startsWith('limpet stop') ? '' : 'settled'}`;

@@ -12,7 +12,7 @@ export interface RuntimeVersions {
 
 export const ownRuntime: RuntimeVersions = { limpet: release.version, node: process.versions.node };
 
-/** `Limpet 2.0.0 on Node 24.16.0`. */
+/** `Limpet 3.0.0 on Node 24.16.0`. */
 export const describeRuntime = ({ limpet, node }: RuntimeVersions): string =>
   node === null ? `Limpet ${limpet}` : `Limpet ${limpet} on Node ${node}`;
 

@@ -1,4 +1,4 @@
-import fs, { mkdtempSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -60,17 +60,4 @@ test("gives a dead worker's lock to only one of two workers that remove it at on
   syncBuiltinESMExports();
   expect([await workerAt(2).acquire(), await other]).toEqual([expect.any(Function), null]);
   expect([other, lockFiles().length]).toEqual([expect.any(Promise), 1]);
-});
-
-test('respects the lock of a worker of 2.0.0 until that has died', async () => {
-  const { sockets, workerAt, lockFiles, die } = start();
-  await workerAt(1).acquire();
-  const path = join(sockets, lockFiles()[0] ?? '');
-  const text = readlinkSync(path);
-  fs.unlinkSync(path);
-  writeFileSync(path, text);
-  const worker = workerAt(2);
-  expect(await worker.acquire()).toBeNull();
-  die(1);
-  expect(await worker.acquire()).not.toBeNull();
 });

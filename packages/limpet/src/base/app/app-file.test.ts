@@ -91,27 +91,27 @@ test("uses the app's installation, and says when its version differs", () => {
   const own = ownInstallation();
   manifest(own.version, own.contract);
   expect(chooseInstallation(app, own)).toMatchObject({ preload, notice: null });
-  manifest('2.99.0', own.contract);
-  expect(chooseInstallation(app, own).notice).toContain(`the app's own limpet 2.99.0`);
+  manifest('3.99.0', own.contract);
+  expect(chooseInstallation(app, own).notice).toContain(`the app's own limpet 3.99.0`);
   manifest('0.0.9', 99);
   expect(() => chooseInstallation(app, own)).toThrow(join(folder, 'node_modules/limpet'));
   expect(() => chooseInstallation(app, own)).toThrow(own.folder);
 });
 
-test("uses the command's own preload for a traced copy, and for an earlier contract from 2.0.0 on", () => {
+test("uses the command's own preload for a traced copy, and for an earlier contract from 3.0.0 on", () => {
   const app = write('app.mjs');
-  const own = { ...ownInstallation(), version: '2.1.0', contract: 3 };
+  const own = { ...ownInstallation(), version: '4.1.0', contract: 3 };
   const exports = { './preload': { default: './preload.js' }, './package.json': './package.json' };
   const choose = (version: string, contract: number) => {
     write('node_modules/limpet/package.json', JSON.stringify({ version, limpet: { contract }, exports }));
     return chooseInstallation(app, own);
   };
   expect(choose(own.version, 3)).toEqual({ preload: null, notice: null });
-  expect(choose('2.0.0', 3)).toEqual({ preload: null, notice: null });
-  expect(() => choose('1.0.0', 3)).toThrow('(version 1.0.0)');
+  expect(choose('3.0.0', 3)).toEqual({ preload: null, notice: null });
+  expect(() => choose('2.0.0', 3)).toThrow('(version 2.0.0)');
   write('node_modules/limpet/preload.js');
   expect(choose(own.version, 2)).toEqual({ preload: null, notice: null });
-  expect(() => choose('1.0.0', 3)).toThrow('(version 1.0.0)');
+  expect(() => choose('2.0.0', 3)).toThrow('(version 2.0.0)');
   expect(() => choose(own.version, 4)).toThrow(`(version ${own.version}, internal protocol 4)`);
 });
 
