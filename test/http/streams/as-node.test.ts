@@ -136,10 +136,10 @@ describe('a stream of HTTP/2', () => {
     vi.spyOn(Attempt.prototype, 'drained').mockImplementationOnce(() => {
       throw new Error('a bug');
     });
-    const written = vi.spyOn(Http2Downstream.prototype, 'write');
+    const written = (['write', 'writeBorrowed'] as const).map((name) => vi.spyOn(Http2Downstream.prototype, name));
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'x'.repeat(1_000_000)));
     const session = connectHttp2(rig.port);
-    expect([(await ask(session, {})).isCut, written.mock.calls.length > 0]).toEqual([true, true]);
+    expect([(await ask(session, {})).isCut, written.some(({ mock }) => mock.calls.length > 0)]).toEqual([true, true]);
     rig.upstream.script = respondWithTarget;
     expect([(await ask(session, {})).body, rig.failures.length]).toEqual(['GET /', 1]);
     session.destroy();

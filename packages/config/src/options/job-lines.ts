@@ -93,7 +93,7 @@ function findCommandProblem(command: string): string | null {
 
 function findLineProblem(line: string): string | null {
   const { name, schedule, command } = parseJobLine(line);
-  if (!line.startsWith('#') && /[\r\n]/.test(line.replace(continuedPattern, '')))
+  if (/[\r\n]/.test(line.replace(continuedPattern, '')))
     return 'has several lines: give each job by itself, and join the commands of one job with &&, or put them into a script';
   const problem = schedule === null ? null : findScheduleProblem(schedule, command);
   return (name && findNameProblem(name)) ?? problem ?? findCommandProblem(command);

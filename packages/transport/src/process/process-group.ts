@@ -52,6 +52,8 @@ export class ProcessGroup {
   /** Null until it is asked to end. */
   #signal: NodeJS.Signals | null = null;
   readonly #signalled = new Set<string>();
+  /** For each member that was seen since then, the process whose end it waits for, if there is one. Both are keys. */
+  readonly #owners = new Map<string, string | undefined>();
   #lastCpuMs = 0;
   #cpuMs = 0;
 
@@ -95,9 +97,22 @@ export class ProcessGroup {
     if (this.#signal !== null) return;
     this.#signal = signal;
     const members = this.#read();
-    const due = signal === 'SIGINT' ? members : findTop(members);
+    const due = signal === 'SIGINT' ? members : this.#findDue(members);
     if (wasAsked) for (const { key } of due) this.#signalled.add(key);
     else this.#ask(due, members);
+  }
+
+  /**
+   * The programs at the top whose owners have ended. The owner is the nearest program above, even if a shell between them dies, because that
+   * program may have passed the signal on. A shell that has had the signal owns what it starts afterwards, which is the work of its trap.
+   */
+  #findDue(members: readonly GroupMember[]): readonly GroupMember[] {
+    const findOwner = ({ parent }: GroupMember): string | undefined => {
+      const above = members.find(({ pid }) => pid === parent);
+      return above && isWrapper(above) && !this.#signalled.has(above.key) ? findOwner(above) : above?.key;
+    };
+    for (const member of members) this.#owners.getOrInsertComputed(member.key, () => findOwner(member));
+    return findTop(members).filter(({ key }) => !members.some((other) => other.key === this.#owners.get(key)));
   }
 
   /** Signals those of `due` that have had no signal, and returns whether there were any. */
@@ -121,7 +136,7 @@ export class ProcessGroup {
       // The last one may have forked and ended between the listing and its reading.
       const members = quick.length > 0 ? quick : this.#read();
       if (members.length === 0) return true;
-      if (this.#signal !== null) this.#ask(findTop(members), members);
+      if (this.#signal !== null) this.#ask(this.#findDue(members), members);
       if (performance.now() >= untilMs) return false;
     }
   }
@@ -201,11 +216,14 @@ export class ProcessGroup {
 const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
   attempt(() => process.kill(target, signal), false);
 
+const isWrapper = ({ commandLine }: GroupMember): boolean =>
+  runnerPattern.test(commandLine) || shellPattern.test(commandLine);
+
 /** Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it. */
 function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
   const isTop = ({ parent }: GroupMember): boolean => {
     const above = members.find(({ pid }) => pid === parent);
-    return !above || ([runnerPattern, shellPattern].some((one) => one.test(above.commandLine)) && isTop(above));
+    return !above || (isWrapper(above) && isTop(above));
   };
   const top = members.filter(isTop);
   const pipes = top.map(({ pid }) => readProcLink(pid, 'fd/1')).filter((name) => name.startsWith('pipe:'));

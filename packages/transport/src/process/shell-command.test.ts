@@ -20,6 +20,11 @@ for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => {
 });
 setInterval(() => {}, 1000);
 console.log('runs');`,
+  /** As concurrently does, it starts its program through a shell, signals both, and waits for the end of their output. */
+  'launcher.cjs': `
+const child = require('node:child_process').spawn('node program.cjs; true', { shell: true, detached: true });
+child.stdout.pipe(process.stdout);
+process.on('SIGTERM', () => process.kill(-child.pid, 'SIGTERM'));`,
   /** Passes no signal on. After one, it waits for its child, lets that finish a task, or leaves it. */
   'parent.cjs': `
 const way = process.argv[2];
@@ -106,6 +111,19 @@ describe('the end of a shell command', () => {
     ['has left the group and dropped its variables', 'node parent.cjs hides'],
     ['writes to a pipe', 'node program.cjs | cat'],
   ])('does the same for a program that %s (needs /proc)', (_, line) => expectOneSignal(line));
+
+  test('leaves alone what the trap of a script starts', async () => {
+    const { command, notes, printed } = start(
+      `trap 'sleep 0.3 | cat && sh -c "sleep 0.1; printf cleaned" >notes; exit' TERM; echo runs; sleep 60 & wait`,
+    );
+    await printed;
+    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, 'cleaned']);
+  });
+
+  test.skipIf(!platform.hasProc)(
+    'sends no second signal below a launcher that signals its whole tree (needs /proc)',
+    () => expectOneSignal('node launcher.cjs'),
+  );
 
   test('sends SIGINT to all at once', () => expectOneSignal('node parent.cjs waits', '', 'SIGINT'));
 

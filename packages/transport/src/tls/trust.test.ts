@@ -1,7 +1,9 @@
+import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { rootCertificates } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { trustOf } from './trust.ts';
 
 const file = (name: string): string => fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url));
@@ -9,11 +11,15 @@ const file = (name: string): string => fileURLToPath(new URL(`../../../../test/f
 test("trusts what Node trusts, and the pool's own file too", () => {
   const usual = { rejectUnauthorized: true, minVersion: 'TLSv1.2', ciphers: expect.stringContaining('!kRSA') };
   expect(trustOf({ caFile: null, isVerified: true })).toEqual(usual);
-  vi.stubEnv('NODE_EXTRA_CA_CERTS', file('two.cert.pem'));
-  const { ca = [] } = trustOf({ caFile: file('one.cert.pem'), isVerified: true });
-  vi.unstubAllEnvs();
-  const added = ['two', 'one'].map((name) => readFileSync(file(`${name}.cert.pem`), 'utf8'));
-  expect(ca.slice(-2).map(String)).toEqual(added);
+  // Node reads NODE_EXTRA_CA_CERTS only at its start.
+  const script = `const { trustOf } = await import('@limpet/transport');
+    console.log(JSON.stringify(trustOf({ caFile: process.argv[1], isVerified: true }).ca.map(String)))`;
+  const env = { NODE_EXTRA_CA_CERTS: file('two.cert.pem') };
+  const printed = execFileSync(process.execPath, ['-e', script, file('one.cert.pem')], { env, encoding: 'utf8' });
+  const ca: string[] = JSON.parse(printed);
+  const printOf = (pem: string | Buffer): string => new X509Certificate(pem).fingerprint256;
+  const added = ['two', 'one'].map((name) => readFileSync(file(`${name}.cert.pem`)));
+  expect(ca.slice(-2).map(printOf)).toEqual(added.map(printOf));
   expect(ca.length).toBeGreaterThanOrEqual(rootCertificates.length + 2);
 });
 
