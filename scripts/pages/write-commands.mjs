@@ -84,7 +84,7 @@ ${groups.map(formatIndexRow).join('\n')}
 
 A command exits with 0 if it has succeeded, with 1 if it has failed, and with 2 if you have used it wrongly. With \`--json\`, it prints JSON instead of text. Only ${namesWhere(({ flags }) => !flags.some(isJson))} lack that flag.
 
-A command finds the running cluster through the cluster's run directory. That is \`.limpet\` in the working directory or in the nearest folder above it. For any other, give the command \`--run-dir\`, or \`--config\` with a file that sets it. If you have installed [a service](production.md), commands find it from any folder. Of several services, they take the one in whose folder you are, or the one that \`--service <name>\` names.
+A command finds the running cluster through the cluster's run directory. That is \`.limpet\` in the working directory or in the nearest folder above it. For any other, give the command \`--run-dir\`, or \`--config\` with a file that sets it. If you have installed [a service](production.md), commands find it from any folder but another app's. Of several services, they take the one in whose folder you are, or the one that \`--service <name>\` names.
 
 Whoever has a session's id or cookie can use the session. So where a command takes one, you can write \`-\` in its place and pass it on standard input, which keeps it out of the process list.
 

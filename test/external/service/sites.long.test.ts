@@ -63,6 +63,13 @@ describe('services without a front', () => {
     const record = await host.run('cat /etc/limpet/shop.service.json');
     expect(await host.refusal('cd /srv/news\nlimpet service uninstall')).toContain('no such service');
     expect(await host.refusal('cd /srv/news\nlimpet service install --idle 1h', 2)).toContain('needs a file');
+    await host.run(
+      'systemctl start shop\nmkdir -p config /srv/node_modules/limpet\necho {} >config/limpet.config.yaml',
+    );
+    // The service's own folders, and the root of its workspace, are no other app.
+    for (const folder of ['/srv/shop/config', '/srv']) await host.run(`cd ${folder}\nlimpet status`);
+    expect(await host.refusal('cd /srv/news\nlimpet stop')).toContain('--service shop');
+    await host.run('rm -r config /srv/node_modules\nsystemctl stop shop');
     host.write('/srv/news/limpet.config.yaml', 'app: app.mjs\n');
     expect(await host.run(install('news', '--idle 1h'))).toContain('--port 8081 and --admin-port 9091');
     expect(await curl('http://127.0.0.1:8081/name')).toBe('news');

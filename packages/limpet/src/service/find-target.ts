@@ -144,6 +144,8 @@ async function searchFolders(call: Invocation, own: string): Promise<Target | nu
   const [service] = services;
   if (service !== undefined && (isStopped || !isInOtherApp(services, call.folder))) return { kind: 'service', service };
   if (isStopped) throw noCluster(call, own);
+  if (service !== undefined)
+    call.screen.err(`limpet: this folder has an app of its own. For the service, add --service ${service.name}`);
   return targetOfRunDir(call, own);
 }
 
@@ -176,7 +178,7 @@ export async function searchCluster(call: Invocation): Promise<Target | null> {
   }
   const services = readServices();
   const service = findServiceAt(services, call.folder);
-  if (service !== undefined && !isInOtherApp(services, call.folder)) {
+  if (service !== undefined) {
     const hasOwnCluster = findDistrust(runDir, true) === null && isRunning(runDir);
     return hasOwnCluster ? targetOfRunDir(call, runDir) : { kind: 'service', service };
   }
@@ -195,10 +197,9 @@ export function findCheckTarget(call: Invocation): Target {
   const findService = (): Service | undefined => {
     if (namesRunDir) return isRoot() ? services.find((one) => one.runDir === runDir && canPassOn(one)) : undefined;
     if (findDistrust(runDir, true) === null && isRunning(runDir)) return undefined;
-    if (isInOtherApp(services, call.folder)) return undefined;
     const local = findServiceAt(services, call.folder);
     if (local !== undefined || file !== undefined || existsSync(runDir)) return local;
-    return onlyService(services);
+    return isInOtherApp(services, call.folder) ? undefined : onlyService(services);
   };
   const service = call.words.length === 0 && !call.flags.has('--config') ? findService() : undefined;
   if (service !== undefined) return { kind: 'service', service };
