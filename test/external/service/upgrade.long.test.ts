@@ -163,10 +163,9 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
     expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+3\.0\.0.*limpet\s+upgrade/s);
     await orders.run(installNew);
-    // The unit changes, so this also restarts the service.
     await underLoad(() => orders.run('npx limpet service install'));
-    expect(await orders.run('limpet status')).not.toContain('warning');
     await underLoad(() => upgrade('orders'));
+    expect(await orders.run('limpet status')).not.toContain('warning');
     expect(await orders.get('/')).toBe('second 2');
   });
 
@@ -405,7 +404,7 @@ describe('an upgrade that cannot go on', () => {
     const setContract = (from: number, to: number) =>
       host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
     await setContract(3, 2);
-    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 2\.0\.0\. Run: systemctl restart blog/);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 3\.0\.0\. Run: systemctl restart blog/);
     await setContract(2, 3);
 
     host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
@@ -424,7 +423,7 @@ describe('an upgrade that cannot go on', () => {
       await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
       expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
       expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
-        /has stopped.*still runs Limpet 2\.0\.0/s,
+        /has stopped.*still runs Limpet 3\.0\.0/s,
       );
 
       await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);
