@@ -46,13 +46,16 @@ image() {
   "${apart[@]}" debootstrap --variant=minbase "${suite:-$(own_suite)}" "$root" "$(debian_source)"
   cp /etc/hosts "$root/etc/hosts"
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
-  # What the manual installs is only downloaded, so that its own commands install it.
+  # What the manual installs is only downloaded, so that its own commands install it. One by one, because apt chooses among
+  # alternative dependencies by what else it installs.
   DEBIAN_FRONTEND=noninteractive "${apart[@]}" chroot "$root" sh -ec '
     mount -t proc -o ro proc /proc
     apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo libatomic1
     apt-get clean
     echo "APT::Install-Recommends false; Acquire::Retries 0;" >/etc/apt/apt.conf.d/tests
-    apt-get install -y --download-only caddy cron git gunicorn haproxy nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3'
+    for name in caddy cron git gunicorn haproxy nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3; do
+      apt-get install -y --download-only $name
+    done'
   rm "$root/usr/sbin/policy-rc.d"
   : >"$root/etc/resolv.conf"
   echo host >"$root/etc/hostname"
