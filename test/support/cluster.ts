@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -65,11 +66,23 @@ export interface SpawnedCluster {
   stop(): Promise<number | null>;
 }
 
-const running = new Map<string, string>();
-const outputs: (() => string)[] = [];
+/** Clusters and temporary folders that end together. */
+class ClusterScope {
+  /** The folder of each mark. */
+  readonly running = new Map<string, string>();
+  readonly outputs: (() => string)[] = [];
+}
+
+const fileScope = new ClusterScope();
+const scopes = new Set([fileScope]);
+const currentScope = new AsyncLocalStorage<ClusterScope>();
+const ownScope = (): ClusterScope => currentScope.getStore() ?? fileScope;
 
 /** The last lines that each cluster of this test has printed. */
-export const lastOutputs = (): readonly string[] => outputs.map((output) => output().split('\n').slice(-60).join('\n'));
+export const lastOutputs = (): readonly string[] =>
+  [...new Set([fileScope, ownScope()])]
+    .flatMap(({ outputs }) => outputs)
+    .map((output) => output().split('\n').slice(-60).join('\n'));
 
 /** Kills every process of the cluster with this mark. It repeats until none is left, because a supervisor may be starting a worker. */
 function endMarked(mark: string): void {
@@ -80,7 +93,7 @@ function endMarked(mark: string): void {
   }
 }
 
-function endAll(): void {
+function endScope({ running, outputs }: ClusterScope): void {
   if (outputs.length > 0) awaitCoverage();
   for (const mark of running.keys()) endMarked(mark);
   for (const folder of running.values()) {
@@ -92,6 +105,10 @@ function endAll(): void {
   }
   running.clear();
   outputs.length = 0;
+}
+
+function endAll(): void {
+  for (const scope of scopes) endScope(scope);
 }
 process.on('exit', endAll);
 // Vitest ends a hung test file with a signal, which emits no exit event, and it replaces process.exit.
@@ -107,8 +124,21 @@ let keepForFile = false;
 
 /** For the hooks in `setup.ts`. */
 export function endClustersOf(scope: 'test' | 'file'): void {
-  if (scope === 'file') keepForFile = false;
-  if (!keepForFile) endAll();
+  if (scope === 'file') {
+    keepForFile = false;
+    endAll();
+  } else if (!keepForFile) endScope(ownScope());
+}
+
+/** For `setup.ts`: the clusters and folders of a concurrent test end with it, and not with a test that runs beside it. */
+export async function withOwnClusters(runTest: () => Promise<void>): Promise<void> {
+  const scope = new ClusterScope();
+  scopes.add(scope);
+  try {
+    await currentScope.run(scope, runTest);
+  } finally {
+    endScope(scope);
+  }
 }
 
 /** Starts a cluster for all tests of a file: call it in `beforeAll`, and `endClusters` in `afterAll`. */
@@ -121,7 +151,7 @@ export const endClusters = endAll;
 /** A temporary folder that is deleted when the test's clusters end. */
 export function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-test-'));
-  running.set(folder, folder);
+  ownScope().running.set(folder, folder);
   return folder;
 }
 
@@ -129,6 +159,7 @@ export function temporaryFolder(): string {
 export async function startCluster(options: SpawnedClusterOptions = {}): Promise<SpawnedCluster> {
   const folder = options.folder ?? temporaryFolder();
   const mark = `limpet-test-mark-${randomBytes(8).toString('hex')}`;
+  const { running, outputs } = ownScope();
   running.set(mark, folder);
   const runDir = join(folder, '.limpet');
   const { upstreams = [], balancers = 1, flags = [], appArguments = [] } = options;

@@ -1,9 +1,12 @@
-import { afterAll, afterEach, beforeEach } from 'vitest';
-import { endClustersOf, lastOutputs } from './cluster.ts';
+import { afterAll, afterEach, aroundEach, beforeEach } from 'vitest';
+import { endClustersOf, lastOutputs, withOwnClusters } from './cluster.ts';
 import { rememberTimes, stretchTimes } from './failure-times.ts';
 
 // Vitest runs this file before each test file, also in a shared process, where an imported module runs only once.
 stretchTimes();
+// A concurrent test takes `onTestFinished` from its context, because the imported one belongs to the test that has begun last.
+// It calls no `useRealTimes`, which would apply to the tests beside it.
+aroundEach((runTest, { task }) => (task.concurrent ? withOwnClusters(runTest) : runTest()));
 beforeEach(rememberTimes);
 afterEach(({ task }) => {
   const [error] = task.result?.errors ?? [];
