@@ -5,32 +5,47 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readFileSync,
   readlinkSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { connect } from 'node:net';
-import { hostname } from 'node:os';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Repository } from '@limpet/core';
 import { clockZeroNow } from '@limpet/transport';
 import { Redis } from 'ioredis';
-import { describe, expect, test } from 'vitest';
-import { startMemcached, startRedis } from '../../../packages/session/testing/server.ts';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { startMemcached, startRedis, type TestServer } from '../../../packages/session/testing/server.ts';
 import {
   readLastRepository,
   writeLastRepository,
 } from '../../../packages/supervisor/src/session-log/last-repository.ts';
 import { loadKeys } from '../../../packages/supervisor/src/settings/keys.ts';
 import { Client } from '../../support/client.ts';
-import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
+import {
+  endClusters,
+  type SpawnedCluster,
+  startCluster,
+  startClusterForFile,
+  temporaryFolder,
+} from '../../support/cluster.ts';
 import { eventOf } from '../../support/full-stop.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { startWithoutLimpet } from '../stores/account-machines.ts';
 import { forTest } from '../stores/servers.ts';
+
+// Each cluster would otherwise compile its app anew, for a cache in its own run directory.
+beforeAll(() => {
+  const cache = mkdtempSync(join(tmpdir(), 'limpet-test-'));
+  vi.stubEnv('NODE_COMPILE_CACHE', cache);
+  return () => rmSync(cache, { recursive: true, force: true, maxRetries: 5 });
+});
 
 type Cookies = Readonly<Record<string, string>>;
 
@@ -99,7 +114,7 @@ async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: stri
   return ['--store', `redis://127.0.0.1:${port}`];
 }
 
-describe.each([
+const releases = [
   ['0.1.0', storedBy('ec1c2bc4'), 7],
   ['0.2.0', storedBy('41f231de/own'), 7],
   ['0.6.0', storedBy('74a0382d/own'), 8],
@@ -110,58 +125,39 @@ describe.each([
   ['1.0.0', storedBy('0869cfcc/own'), 8],
   ['2.0.0', storedBy('83693867/own'), 8],
   ['3.0.0', storedBy('fa1bc10e/own'), 8],
-])('the sessions that Limpet %s has stored', (_, stored, sessions) => {
-  async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
-    const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
-    const ada = clientOf(cluster, users.ada);
-    expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
-    // A sealed cookie stores no responses, and cannot be revoked.
-    if (name !== 'sealed') {
-      const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
-      expect((await ada.post('/api/counter', '', { headers })).json().count).toBe(1);
-      expect((await clientOf(cluster, users.destroyed).get('/api/me')).json().name).toBe(null);
-    }
-    expect((await ada.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
-    const counts = await Promise.all(
-      users.counters.map(async (one) => (await clientOf(cluster, one).post('/api/counter')).json().count),
-    );
-    expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
-    if (users.provisional)
-      expect((await clientOf(cluster, users.provisional).get('/long-poll?ms=0')).json().polls).toBe(2);
-  }
+] as const;
 
+async function expectOwnUsers(cluster: SpawnedCluster, stored: Stored, name: string): Promise<void> {
+  const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
+  const ada = clientOf(cluster, users.ada);
+  expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
+  // A sealed cookie stores no responses, and cannot be revoked.
+  if (name !== 'sealed') {
+    const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
+    expect((await ada.post('/api/counter', '', { headers })).json().count).toBe(1);
+    expect((await clientOf(cluster, users.destroyed).get('/api/me')).json().name).toBe(null);
+  }
+  expect((await ada.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
+  const counts = await Promise.all(
+    users.counters.map(async (one) => (await clientOf(cluster, one).post('/api/counter')).json().count),
+  );
+  expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
+  if (users.provisional)
+    expect((await clientOf(cluster, users.provisional).get('/long-poll?ms=0')).json().polls).toBe(2);
+}
+
+describe.each(releases)('the sessions that Limpet %s has stored', (_, stored, sessions) => {
   test.each(['saved', 'killed'])('opens from the log of a %s cluster', async (name) => {
     const folder = folderOf(stored, name);
     if (name === 'killed') restoreLog(stored, folder);
     const cluster = await startCluster({ folder, nodes: 2 });
     expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions, expired: 0, unverified: 0, missing: 0 });
-    await expectUsers(cluster, name);
-  });
-
-  test('opens from sealed cookies', async () => {
-    await expectUsers(
-      await startCluster({ folder: folderOf(stored, 'sealed'), nodes: 1, flags: ['--store', 'sealed'] }),
-      'sealed',
-    );
+    await expectOwnUsers(cluster, stored, name);
   });
 
   test('opens from Redis', async () => {
     const flags = await restoreRedis(stored);
-    await expectUsers(await startCluster({ folder: folderOf(stored, 'redis'), nodes: 1, flags }), 'redis');
-  });
-
-  test('opens from memcached', async () => {
-    const { port } = await forTest(startMemcached());
-    const socket = connect(port, '127.0.0.1');
-    const items = Object.entries<{ flags: number; value: string }>(readJson(stored('memcached', 'items.json')));
-    for (const [key, { flags, value }] of items) {
-      const bytes = Buffer.from(value, 'base64');
-      socket.write(`set ${key} ${flags} 0 ${bytes.length}\r\n${bytes.toString('latin1')}\r\n`, 'latin1');
-      expect(String(await once(socket, 'data'))).toBe('STORED\r\n');
-    }
-    socket.destroy();
-    const flags = ['--store', `memcached://127.0.0.1:${port}`];
-    await expectUsers(await startCluster({ folder: folderOf(stored, 'memcached'), nodes: 1, flags }), 'memcached');
+    await expectOwnUsers(await startCluster({ folder: folderOf(stored, 'redis'), nodes: 1, flags }), stored, 'redis');
   });
 });
 
@@ -328,4 +324,48 @@ describe('the jobs that Limpet 3.0.0 has stored', () => {
       ]);
     },
   );
+});
+
+// This comes last, because a shared cluster keeps those of all later tests running.
+describe('a cluster with the secrets of all releases', () => {
+  let memcached: TestServer;
+  let withCookies: SpawnedCluster;
+  let withMemcached: SpawnedCluster;
+
+  function startWithStore(store: string): Promise<SpawnedCluster> {
+    const folder = temporaryFolder();
+    const secrets = releases.map(([, stored]) => readFileSync(stored('keys'), 'utf8').trim());
+    writeFileSync(join(folder, 'keys'), secrets.toReversed().join('\n'), { mode: 0o600 });
+    return startClusterForFile({ folder, nodes: 1, flags: ['--secret-file', 'keys', '--store', store] });
+  }
+
+  async function restoreItems(stored: Stored): Promise<void> {
+    const socket = connect(memcached.port, '127.0.0.1');
+    const items = Object.entries<{ flags: number; value: string }>(readJson(stored('memcached', 'items.json')));
+    for (const [key, { flags, value }] of items) {
+      const bytes = Buffer.from(value, 'base64');
+      socket.write(`add ${key} ${flags} 0 ${bytes.length}\r\n${bytes.toString('latin1')}\r\n`, 'latin1');
+      expect(String(await once(socket, 'data'))).toBe('STORED\r\n');
+    }
+    socket.destroy();
+  }
+
+  beforeAll(async () => {
+    memcached = await startMemcached();
+    for (const [, stored] of releases) await restoreItems(stored);
+    withCookies = await startWithStore('sealed');
+    withMemcached = await startWithStore(`memcached://127.0.0.1:${memcached.port}`);
+  });
+  afterAll(async () => {
+    endClusters();
+    await memcached.stop();
+  });
+
+  test.each(releases)('opens the sessions that Limpet %s has stored in sealed cookies', async (_, stored) => {
+    await expectOwnUsers(withCookies, stored, 'sealed');
+  });
+
+  test.each(releases)('opens the sessions that Limpet %s has stored in memcached', async (_, stored) => {
+    await expectOwnUsers(withMemcached, stored, 'memcached');
+  });
 });
