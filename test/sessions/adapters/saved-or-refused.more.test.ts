@@ -30,7 +30,8 @@ afterAll(async () => {
   await redis.stop();
 });
 
-describe.each([
+// Hono cuts the connection of a refused response, and the balancer then waits to see whether the worker has died.
+describe.concurrent.each([
   ['the session log', [...own, ...foreign]],
   ['Redis', [...own, ...foreign]],
   ['sealed cookies', own],
