@@ -53,7 +53,7 @@ async function beginOrder({ url, folder }: SpawnedCluster) {
 const stop = ({ runDir }: SpawnedCluster) => runLimpet(['stop', '--run-dir', runDir]);
 const troubleOf = ({ events }: SpawnedCluster) => events.filter(({ event }) => event === 'died' || event === 'warning');
 
-describe('limpet stop', () => {
+describe.concurrent('limpet stop', () => {
   test('waits for a running request, and not for an event stream', async () => {
     const cluster = await start('--stop-timeout', '1h');
     const [stream, order] = [await openStream(cluster), await beginOrder(cluster)];
@@ -75,7 +75,7 @@ describe('limpet stop', () => {
   });
 });
 
-test.each(['SIGINT', 'SIGTERM'] as const)(
+test.concurrent.each(['SIGINT', 'SIGTERM'] as const)(
   'an app that listens for both signals gets the %s that has stopped the cluster',
   async (signal) => {
     const folder = temporaryFolder();
@@ -88,7 +88,7 @@ test.each(['SIGINT', 'SIGTERM'] as const)(
   },
 );
 
-describe('a signal to all processes', () => {
+describe.concurrent('a signal to all processes', () => {
   /** The app's cleanup takes a moment, and its preload exits at once, as a tracing agent does. */
   const cleaningApp = (method: string, signal: string) => `import { appendFileSync, existsSync } from 'node:fs';
     import { createServer } from 'node:http';
@@ -150,7 +150,7 @@ describe('a signal to all processes', () => {
   );
 });
 
-describe('a restart of the only node', () => {
+describe.concurrent('a restart of the only node', () => {
   test('serves other users while a slow request finishes, and does not wait for an event stream', async () => {
     const cluster = await start('--drain-time', '1h');
     const first = (await fetchOnce(cluster.url)).body;
@@ -222,7 +222,7 @@ describe('a restart of the only node', () => {
   });
 });
 
-test('sends no request to the only worker while it exits, where a large one would get 502', async () => {
+test.concurrent('sends no request to the only worker while it exits, where a large one would get 502', async () => {
   const folder = temporaryFolder();
   const exiting = `process.prependOnceListener('SIGINT', () => {
     writeFileSync('exiting', '');
@@ -242,7 +242,7 @@ test('sends no request to the only worker while it exits, where a large one woul
   await restart;
 });
 
-test('says that the supervisor is suspended, as after Ctrl-Z, and stops it all the same', async () => {
+test.concurrent('says that the supervisor is suspended, as after Ctrl-Z, and stops it all the same', async () => {
   const cluster = await startCluster({ nodes: 1 });
   process.kill(JSON.parse(readFileSync(join(cluster.runDir, 'cluster.json'), 'utf8')).pid, 'SIGSTOP');
   expect((await runLimpet(['status', '--run-dir', cluster.runDir])).stderr).toContain('It is suspended');
@@ -264,7 +264,7 @@ describe("the app's child process", () => {
       require('node:http').createServer((req, res) => res.end()).listen(process.env.PORT);
     });`;
 
-  test.each([
+  test.concurrent.each([
     ['SIGTERM', []],
     ['SIGHUP', ['--kill-signal', 'SIGHUP']],
   ])('gets %s after the app, and saves before the next worker starts or the stop ends', async (signal, flags) => {
