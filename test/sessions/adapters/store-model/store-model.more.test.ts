@@ -17,7 +17,8 @@ afterAll(() => {
   endClusters();
 });
 
-test.each(kinds)('an adopted store does what the memory store does in generated programs: %s', (kind) =>
+// Each kind has its own stores. Two tests of one kind would clear each other's under Node alone.
+test.concurrent.each(kinds)('an adopted store does what the memory store does in generated programs: %s', (kind) =>
   fc.assert(isSameAsUnderNode(kind, underNode, underLimpet), { numRuns }),
 );
 
@@ -29,7 +30,7 @@ describe.each(gapsInHours)('on two nodes whose clock is %i hours ahead of the ti
     return () => cluster.stop();
   });
 
-  test.each(kinds)('an adopted store does what the memory store does: %s', (kind) =>
+  test.concurrent.each(kinds)('an adopted store does what the memory store does: %s', (kind) =>
     fc.assert(isSameAsUnderNode(kind, underNode, site), { numRuns: Math.ceil(numRuns / 3) }),
   );
 });
