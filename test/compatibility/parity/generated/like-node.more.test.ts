@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { chooseSeeds } from '../../../operations/generated/plan.ts';
 import { endHosts } from '../hosts.ts';
 import { findDifferences } from './compare.ts';
@@ -6,7 +6,9 @@ import { actKinds, drawScript, office } from './plan.ts';
 
 const usualSeeds = [1585, 224, 1599, 743];
 
-afterEach(endHosts);
+// Each seed runs two clusters and the app alone.
+vi.setConfig({ maxConcurrency: 2 });
+afterAll(endHosts);
 
 test('draws every act, background, interruption, protocol and lane, and the four ends, with the usual seeds', () => {
   const scripts = usualSeeds.map(drawScript);
@@ -23,7 +25,7 @@ test('draws every act, background, interruption, protocol and lane, and the four
   expect(new Set(scripts.map(({ ending }) => `${ending.signal} ${ending.to}`)).size).toBe(4);
 });
 
-test.each(chooseSeeds(usualSeeds))(
+test.concurrent.each(chooseSeeds(usualSeeds))(
   'gives the app and its clients what Node alone gives them, with the seed %i',
   async (seed) => {
     expect(await findDifferences(seed)).toBe('');
