@@ -34,7 +34,7 @@ async function findUsers(cluster: SpawnedCluster, nodes: number): Promise<readon
   return [...byPid.values()];
 }
 
-describe('a user whose pages crash one worker after the other', () => {
+describe.concurrent('a user whose pages crash one worker after the other', () => {
   test.each([
     ['an exception in a timer', 'timer', true],
     ['a rejected promise, without a session', 'promise', false],
@@ -76,7 +76,7 @@ describe('a user whose pages crash one worker after the other', () => {
   });
 });
 
-describe('an app that closes its server while a stream is open', () => {
+describe.concurrent('an app that closes its server while a stream is open', () => {
   test('has its users moved, keeps the stream, and is restarted when the stream ends', async () => {
     const cluster = await startCluster({ app, nodes: 2, flags: ['--drain-time', '5m'] });
     const [user] = (await findUsers(cluster, 2)) as [Client];
