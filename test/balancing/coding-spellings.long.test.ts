@@ -6,8 +6,6 @@ import { segmentations } from '../http/rig/segmentations.ts';
 import { readRequests } from '../http/rig/strict-reader.ts';
 
 /** A balancer that has got this many is replaced, so that what the test remembers stays small. */
-// Not in test/http/, which also runs on Node 26: these inputs expect a tab behind `chunked` to be refused, and that Node accepts it.
-
 const perRig = 2_500;
 
 /** Of the invalid messages that are cut into pieces, one in this many is sent. Each spelling has six or more, so 5 still reaches all spellings. */

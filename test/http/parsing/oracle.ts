@@ -90,12 +90,8 @@ interface Foreseen {
   readonly rest: 'refused' | 'waits' | 'end';
 }
 
-/**
- * What becomes of an input of which exactly that is taken which the strict reader takes. One thing less is: RFC 9110 §5.5
- * allows a tab behind a value, and Node's parser takes it for a part of the coding.
- */
+/** What becomes of an input of which exactly that is taken which the strict reader takes. */
 function preview(text: string): Foreseen {
-  if (/^transfer-encoding:.*\t\r$/im.test(text)) return { served: 0, rest: 'refused' };
   const { requests, rest } = readRequests(text);
   return { served: requests.length, rest: rest === 'invalid' ? 'refused' : rest === 'incomplete' ? 'waits' : 'end' };
 }
