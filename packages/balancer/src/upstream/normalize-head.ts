@@ -64,7 +64,7 @@ class HeadNormalizer {
     this.#method = null;
     const normal = normalizeHead(method, head);
     const marked = normal === head ? head : `${normal}\r\n${repairedHeader}: 1`;
-    const plain = this.#isOwn ? marked : closeBehindChallenge(marked);
+    const plain = (this.#isOwn ? marked : closeBehindChallenge(marked)).replace(paddedLength, '$1');
     return this.#push(plain === head ? bytes : Buffer.concat([Buffer.from(plain, 'latin1'), bytes.subarray(end)]));
   }
 }
@@ -72,6 +72,8 @@ class HeadNormalizer {
 /** Another head follows it: any status below 200 but 101. */
 const interim = /^HTTP\/1\.[01] 1(?!01)[0-9]{2}(?:[ \r]|$)/;
 const lengthLine = /^content-length:/i;
+/** undici counts the blanks behind a length as digits, and then finds the body too short. */
+const paddedLength = /(\r\ncontent-length:[ \t]*[0-9]+) +(?=\r\n|$)/i;
 
 /** The head of a response with one framing, if it has several and there is one way to read them; any other as it is. */
 export function normalizeHead(method: string, head: string): string {
