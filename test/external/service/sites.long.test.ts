@@ -221,12 +221,13 @@ describe('behind the front', () => {
   });
 
   test("a site's crowd leaves room for the others, and its slow reader is not cut", async () => {
-    await host.run(install('wiki', '--connections 400 --address-connections 2000 --send-timeout 3s'));
+    // The limit stays for the later tests, so it is above the 500 connections that load.mjs may open on a busy machine.
+    await host.run(install('wiki', '--connections 600 --address-connections 2000 --send-timeout 3s'));
     const count = `ss -Htn state established dport = ${await innerPortOf('wiki')} | wc -l`;
     const [admitted, other, passed] = (
-      await visitors(`crowd wiki.test 450 'curl -sS https://shop.test/name; echo; ${count}'`)
+      await visitors(`crowd wiki.test 650 'curl -sS https://shop.test/name; echo; ${count}'`)
     ).split(/\s/);
-    expect([admitted, other, passed]).toEqual(['400', 'shop', '400']);
+    expect([admitted, other, passed]).toEqual(['600', 'shop', '600']);
     expect(await visitors('slow wiki.test 20')).toBe('40');
   });
 
@@ -234,10 +235,10 @@ describe('behind the front', () => {
     const signal = (name: string): string => `systemctl kill -s ${name} wiki`;
     const count = `ss -Htn state established dport = ${await innerPortOf('wiki')} | wc -l`;
     await host.run(signal('STOP'));
-    const seen = await visitors(`queue wiki.test 700 200 'curl -sS https://shop.test/name; echo; ${count}'`).finally(
+    const seen = await visitors(`queue wiki.test 900 200 'curl -sS https://shop.test/name; echo; ${count}'`).finally(
       () => host.run(signal('CONT')),
     );
-    expect(seen).toBe('shop\n500');
+    expect(seen).toBe('shop\n700');
     await host.until('curl -fsS https://wiki.test/name');
   });
 
