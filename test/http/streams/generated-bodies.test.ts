@@ -21,7 +21,7 @@ import { connectHttp2, http2Welcome } from '../rig/http2-rig.ts';
 
 const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1);
 const clientsAtOnce = 24;
-const waves = Number(process.env['LIMPET_FUZZ_CASES'] ?? 3);
+const waves = Number(process.env['LIMPET_BODY_WAVES'] ?? 3);
 /** More than the kernel buffers for a client that does not read. */
 const stallingBytes = 6_000_000;
 const scriptBytes = 400_000;
