@@ -1,8 +1,8 @@
 // An ordinary page on a site with HTTPS: its CPU time at full load and at a third of it, and overlapping changes. Also a first visit to
 // it: its CPU time, and the wait in Chromium.
 // BUILD=<the folder of a static build, as of Vite> gives the first visit that build's index.html, and the scripts and styles that it names.
-// CASES chooses the page, SIDES=Limpet,nginx,Caddy adds Limpet behind those proxies, and BEFORE=<built clones, with commas> adds
-// those versions of Limpet. Name this clone there to see the noise.
+// CASES chooses the page, SIDES=Limpet,nginx,Caddy,HAProxy adds Limpet behind those proxies, and BEFORE=<built clones, with commas>
+// adds those versions of Limpet. Name this clone there to see the noise.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -38,7 +38,7 @@ function listSides({ kb, isPlain }) {
   const env = { ...page, SESSIONS: 'memory' };
   const limpets = [['Limpet', null], ...copyOtherBuilds(appFile)].flatMap(([name, build]) => [
     [name, () => startLimpet(env, { build, flags: isPlain ? [] : siteFlags })],
-    ...(isPlain ? [] : ['nginx', 'Caddy'])
+    ...(isPlain ? [] : ['nginx', 'Caddy', 'HAProxy'])
       .filter((proxy) => process.env.SIDES?.split(',').includes(proxy))
       .map((proxy) => [`${proxy} before ${name}`, () => startBehind(proxy, env, { build })]),
   ]);

@@ -5,6 +5,7 @@ import { nginxArguments, startServer } from '../../../packages/limpet/dist/drill
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { exchange } from '../cluster.mjs';
 import { peerSettings, syncFlags } from '../settings.mjs';
+import { startFront } from '../stacks/front.mjs';
 import { asSiteServer, cert, key, tlsFlags } from '../stacks/proxies.mjs';
 import { ownClone, startLimpet } from '../stacks/setups.mjs';
 import { BrowserAgent, siteName } from './browser.mjs';
@@ -49,8 +50,16 @@ function planCaddy(port, folder, limpetPort) {
 
 const proxies = { nginx: ['nginx', planNginx], Caddy: ['env', planCaddy] };
 
+/** One of several sites on a machine. */
+async function startBehindFront(env, options) {
+  const limpet = await startLimpet(env, { ...options, flags: [...siteFlags, '--behind-front'] });
+  const { url, pid, stop } = await startFront(limpet.url, siteName);
+  return { ...limpet, url, others: [...limpet.others, pid], stop: () => stop().then(limpet.stop) };
+}
+
 /** The proxy counts among the `others`, so that `front` is Limpet's balancers on every side. */
 export async function startBehind(name, env, options = {}) {
+  if (name === 'HAProxy') return await startBehindFront(env, options);
   const limpet = await startLimpet(env, { ...options, flags: [...production, '--trust-proxy', 'loopback'] });
   const [program, plan] = proxies[name];
   const proxy = await startServer(program, (port, folder) => plan(port, folder, new URL(limpet.url).port));

@@ -14,6 +14,7 @@ import { promisify } from 'node:util';
 import { WebSocket } from 'ws';
 import { startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { cpuOf, percentile, printTable, residentMb, startCluster } from '../cluster.mjs';
+import { startFront } from './front.mjs';
 import { startNginx, tlsFlags } from './proxies.mjs';
 import { copyBuild, ownClone } from './setups.mjs';
 
@@ -27,6 +28,7 @@ const site = [...tlsFlags, '--http2', '--compress'];
 const ways = {
   plain: [],
   https: site,
+  front: [...site, '--behind-front'],
   careful: ['--lane', 'careful', '--compress'],
   pool: ['--compress'],
   'as-is': ['--as-is'],
@@ -98,7 +100,7 @@ async function memoryWhileStalled(side) {
   return mb;
 }
 
-/** `pids`: the balancer, and with `--as-is` the relay. */
+/** `pids`: the balancer, and the relay of `--as-is` or the front. */
 async function startLimpet(way, clone) {
   const build = copyBuild(clone, appFile);
   const [app, bin] = [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
@@ -117,8 +119,9 @@ async function startLimpet(way, clone) {
     bin,
   );
   const { balancers, nodes } = await status();
-  const pids = [...balancers, ...(isAsIs ? nodes : [])].map(({ pid }) => pid);
-  return { url, pids, stop: () => Promise.all([stop(), upstream?.stop()]) };
+  const front = way === 'front' ? await startFront(url, 'one.example') : null;
+  const pids = [...balancers, ...(isAsIs ? nodes : []), ...(front ? [front] : [])].map(({ pid }) => pid);
+  return { url: front?.url ?? url, pids, stop: () => Promise.all([stop(), upstream?.stop(), front?.stop()]) };
 }
 
 async function startPeer(way) {
@@ -151,7 +154,8 @@ async function compare(way, folder) {
   const sides = [];
   try {
     sides.push({ name: 'nginx', ...(await startPeer(way)) });
-    for (const clone of [ownClone, ...(process.env.BEFORE?.split(',') ?? [])])
+    if (way === 'front') sides.push({ name: 'Limpet alone', ...(await startLimpet('https', ownClone)) });
+    for (const clone of [ownClone, ...(way === 'front' ? [] : (process.env.BEFORE?.split(',') ?? []))])
       sides.push({ name: clone === ownClone ? 'Limpet' : clone, ...(await startLimpet(way, clone)) });
     const names = chosen('CASES', { ...cases, stalled: null });
     for (const name of names.filter((one) => one !== 'stalled')) {
