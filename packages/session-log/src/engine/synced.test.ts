@@ -2,7 +2,7 @@ import fs, { mkdtempSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type CommitInput, emptyInput, type SessionId } from '@limpet/core';
+import { type CommitInput, emptyInput, reserveShare, type SessionId } from '@limpet/core';
 import { encode, randomRequestId, type SessionHandle, type Verdict } from '@limpet/session';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { nodeFiles } from '../files/log-files.ts';
@@ -148,6 +148,8 @@ test('the log of a worker that has ended is freed by many segments with one sync
   // No sync in the background can end within this loop.
   for (let turns = 0; turns < 100; turns += 1) other.turn();
   expect([filesOf(), other.log.room.has('change', bytesMax / 20)]).toEqual([before, true]);
+  // The ended worker needs no part of the reserve.
+  expect(other.log.maintenance.freeingBytes).toBeGreaterThan((reserveShare * bytesMax) / 2);
   other.request(id, 5_000);
   await other.log.sync();
   expect(before - filesOf()).toBeGreaterThan(10);

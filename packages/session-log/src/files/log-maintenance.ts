@@ -59,6 +59,8 @@ export class LogMaintenance {
   readonly #compaction: Compaction;
   readonly #reclamation: Reclamation;
   #voidScan: SegmentScan | null = null;
+  /** The logs of ended workers, as `reclaim` last found them. */
+  #ended: readonly FollowedLog[] = [];
   /** Responses that compaction has had to copy since the last `runPeriodicWork`. They are not live, but it would copy them again and again. */
   #keptResponseBytes = 0;
   /** The segments that have got notes in this period of `runPeriodicWork`, and those of the period before. */
@@ -89,9 +91,11 @@ export class LogMaintenance {
     );
   }
 
-  /** This log's part of the reserve. Without it, a full log would free only one segment for each sync. */
+  /** This log's part of the reserve, which those share that still grow. Without it, a full log would free only one segment for each sync. */
   get #reserveBytes(): number {
-    return (reserveUsedShare * reserveShare * this.#parts.room.limitBytes) / this.#parts.logs.size;
+    const { room, logs } = this.#parts;
+    const growing = logs.all.filter((log) => !this.#ended.includes(log));
+    return (reserveUsedShare * reserveShare * room.limitBytes) / growing.length;
   }
 
   /** The room that the next sync frees, as far as the reserve can lend it meanwhile. */
@@ -176,6 +180,7 @@ export class LogMaintenance {
     const ended = this.#parts.logs.all.filter(
       ({ name, isAtEnd, segments }) => isAtEnd && segments.unknown === null && hasEnded(name),
     );
+    this.#ended = ended;
     this.#reclamation.free(ended);
     return takeOver !== undefined && this.#reclamation.step(bytesMax, ended, takeOver);
   }
