@@ -36,6 +36,7 @@ const killedMsMax = 5_000;
 const runnerPattern = /^(?:\S*node )?(?:\S*\/)?(?:npm|pnpm|yarn|timeout)(?:-cli|-[\d.]+)?(?:\.[cm]?js)?(?: |$)/;
 /** A shell passes no signal on. It needs one itself, or it would go on with its next command. */
 const shellPattern = /^(?:\S*\/)?(?:a|ba|da|z)?sh(?: |$)/;
+const teePattern = /^(?:\S*\/)?tee(?: |$)/;
 
 /**
  * The living processes of a process group, without the process that asks. Its leader may have ended. With a mark, and where there is /proc,
@@ -121,7 +122,8 @@ export class ProcessGroup {
       runnerPattern.test(commandLine) && members.some(({ parent }) => parent === pid);
     const fresh = due.filter((member) => !this.#signalled.has(member.key) && !endsWithChild(member));
     if (this.#signal === null) return false;
-    for (const { pid, key } of fresh) {
+    // A shell must not go on after its child's end, and the later programs of a pipeline must not take a cut input for whole.
+    for (const { pid, key } of [...fresh.filter(isWrapper), ...fresh.filter((one) => !isWrapper(one)).reverse()]) {
       this.#signalled.add(key);
       send(pid, this.#signal);
     }
@@ -219,7 +221,10 @@ const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
 const isWrapper = ({ commandLine }: GroupMember): boolean =>
   runnerPattern.test(commandLine) || shellPattern.test(commandLine);
 
-/** Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it. */
+/**
+ * Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it. Any
+ * other reader might store a cut input as if it were whole.
+ */
 function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
   const isTop = ({ parent }: GroupMember): boolean => {
     const above = members.find(({ pid }) => pid === parent);
@@ -227,7 +232,9 @@ function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
   };
   const top = members.filter(isTop);
   const pipes = top.map(({ pid }) => readProcLink(pid, 'fd/1')).filter((name) => name.startsWith('pipe:'));
-  return top.filter(({ pid }) => !pipes.includes(readProcLink(pid, 'fd/0')));
+  return top.filter(
+    ({ pid, commandLine }) => !teePattern.test(commandLine) || !pipes.includes(readProcLink(pid, 'fd/0')),
+  );
 }
 
 function askPs(group: number): readonly GroupMember[] {

@@ -109,8 +109,15 @@ describe('the end of a shell command', () => {
     ['is below timeout', 'timeout 1h node program.cjs; true'],
     ['has left the group and its parent', 'setsid node program.cjs &'],
     ['has left the group and dropped its variables', 'node parent.cjs hides'],
-    ['writes to a pipe', 'node program.cjs | cat'],
+    ['writes to tee', 'node program.cjs | tee log'],
   ])('does the same for a program that %s (needs /proc)', (_, line) => expectOneSignal(line));
+
+  test('lets no reader of a pipeline store an input that is cut', async () => {
+    const store = `node -e "process.stdin.on('end', () => fs.writeFileSync('notes', 'stored')).on('data', () => console.log('reads'))"`;
+    const { command, notes, printed } = start(`(echo row; sleep 60) | cat | ${store}`);
+    await printed;
+    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, '']);
+  });
 
   test('leaves alone what the trap of a script starts', async () => {
     const { command, notes, printed } = start(
