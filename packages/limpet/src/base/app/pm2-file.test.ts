@@ -141,11 +141,27 @@ test.each([
 test.each([
   ["script: 'gunicorn', args: 'shop.wsgi', watch: true", "--as-is 'gunicorn shop.wsgi' --nodes 1"],
   ["script: 'app.py', interpreter: 'venv/bin/python'", "--as-is 'venv/bin/python app.py' --nodes 1"],
+  ["script: './plain'", './plain --nodes 1'],
+  ["script: './binary'", '--as-is ./binary --nodes 1'],
+  ["script: 'app.js', interpreter: 'node@20.1.0'", 'app.js --nodes 1'],
+  ["script: 'app.js', interpreter: process.env.NODE_BIN", 'app.js --nodes 1'],
   ["script: 'www', args: ['-v']", 'www --nodes 1 -- -v'],
   ["script: 'app.js', node_args: ['-r', 'dotenv/config']", "app.js --nodes 1 --node-args '-r dotenv/config'"],
 ])('runs { %s } as it is only if it is no Node app', (app, words) => {
   writeFileSync(join(folder, 'www'), '#!/usr/bin/env node\n');
+  writeFileSync(join(folder, 'plain'), "require('./app');\n");
+  writeFileSync(join(folder, 'binary'), '\x7fELF\0');
   expect(start('pm2.config.js', `module.exports = { apps: [{ ${app} }] };`)).toContain(`  limpet start ${words}\n`);
+});
+
+test.each([
+  [
+    'pm2.config.js',
+    "module.exports = { apps: [{ script: 'a.js' }, { script: 'w.js' }], deploy: { production: { env: { A: 1 } } } };",
+  ],
+  ['pm2.yml', 'apps:\n  - script: a.js\n  - script: w.js\ndeploy:\n  production:\n    env:\n      A: 1'],
+])('gives no job the variables of the section deploy in %s', (name, text) => {
+  expect(start(name, text)).toContain("--job 'node w.js'");
 });
 
 test('shows a gap for each value of a worker that is an expression', () => {

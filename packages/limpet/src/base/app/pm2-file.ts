@@ -93,9 +93,22 @@ class Pm2App {
   get #interpreter(): string | undefined {
     const [named, ending] = [this.read('interpreter'), extname(this.#script)];
     if (named === 'none' || /\s/.test(this.#script)) return undefined;
-    const usual =
-      /^\.[cm]?[jt]sx?$/.test(ending) || this.#script === '<file>' ? 'node' : interpreters[ending]?.join(' ');
-    return named ?? (ending === '.sh' ? 'bash' : usual);
+    if (named !== undefined) return named.replace(/^node@.*/, 'node');
+    if (this.#hasNodeEnding || this.#script === '<file>') return 'node';
+    if (ending === '.sh') return 'bash';
+    // pm2 gives any other text file to Node.
+    return (
+      interpreters[ending]?.join(' ') ?? (/^(?!#!)[^\0]+$/.test(this.#readFile(this.#script)) ? 'node' : undefined)
+    );
+  }
+
+  get #hasNodeEnding(): boolean {
+    return /\.[cm]?[jt]sx?$/.test(this.#script);
+  }
+
+  #readFile(name: string): string {
+    const path = this.#pathOf(name);
+    return isFile(path) ? attempt(() => readFileSync(path, 'latin1'), '') : '';
   }
 
   /** Whether it is no Node app, which Limpet could load. */
@@ -103,9 +116,9 @@ class Pm2App {
     const [program = ''] = (this.#interpreter ?? this.#script).split(/\s/);
     if (/^(?:node|nodejs|tsx|ts-node|npm|npx|pnpm|yarn)$/.test(basename(program)) || program.includes('node_modules/'))
       return false;
+    if (gapPattern.test(program)) return !this.#hasNodeEnding;
     if (isFile(this.#pathOf(`node_modules/.bin/${program}`))) return false;
-    const path = this.#pathOf(program);
-    return !(isFile(path) && /^#!.*\bnode\b/.test(attempt(() => readFileSync(path, 'latin1'), '')));
+    return !/^#!.*\bnode\b/.test(this.#readFile(program));
   }
 
   #pathOf(name: string): string {
@@ -185,7 +198,8 @@ export function explainPm2File(file: string, folder: string): string | null {
   const appOf = (part: string): Pm2App => new Pm2App(part, file, folder);
   const apps = text
     .replace(/^( *)- (?=\w+\s*:(?:\s|$))/gm, '\0$1  ')
-    .split(/(?<=\})\s*,\s*(?=\{)|\0/)
+    // The section `deploy` has an `env` too, which is no app's.
+    .split(/(?<=\})\s*,\s*(?=\{)|\0|\bdeploy["']?\s*:\s*(?=\{|$)/m)
     .map(appOf)
     .filter((app) => app.read('script') !== undefined);
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
