@@ -20,7 +20,8 @@ let port: number;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('upload-app.mjs', import.meta.url));
   const tls = http2Welcome.tls.flatMap(({ cert, key }) => ['--tls-cert', cert, '--tls-key', key]);
-  cluster = await startClusterForFile({ app, nodes: 1, flags: [...tls, '--http2', '--adopt-sessions', 'on'] });
+  const flags = [...tls, '--http2', '--adopt-sessions', 'on', '--drain-time', '10m'];
+  cluster = await startClusterForFile({ app, nodes: 1, flags });
   // The TLS port takes plain HTTP from this machine.
   port = Number(new URL(cluster.url).port);
 });
@@ -146,6 +147,16 @@ describe('an app that responds first', () => {
     upload?.stream.end(body.subarray(1_000));
     await operate(cluster, 'restart');
     expect(readFileSync(file, 'utf8')).toBe(digestOf(body));
+  });
+
+  test('holds up no restart with a body that it never reads on', async () => {
+    // Neither this limit nor --drain-time ends within the test.
+    await get('/keep-alive/3600000');
+    const before = (await cluster.status()).nodes[0]?.pid;
+    const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
+    upload?.stream.write(Buffer.alloc(3_000_000));
+    await operate(cluster, 'restart');
+    expect((await cluster.status()).nodes[0]?.pid).not.toBe(before);
   });
 });
 
