@@ -17,6 +17,10 @@ app.get('/megabytes/:count', (req, res) => {
   Readable.from(Array(Number(req.params.count)).fill(Buffer.alloc(1_000_000))).pipe(res);
 });
 app.get('/events', (_req, res) => res.type('text/event-stream').write('data: open\n\n'));
+app.get('/slow', (_req, res) => {
+  res.write('begun');
+  setTimeout(() => res.end(' and ended'), 4_000);
+});
 app.use(session({ secret: 'only for tests', resave: false, saveUninitialized: false }));
 app.get('/', (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1;

@@ -93,6 +93,14 @@ describe('services without a front', () => {
     expect(said).toContain('bare would run the Limpet of the service shop');
   });
 
+  test('a member of a workspace gets the Limpet of its root, which is a service too', async () => {
+    host.write('/srv/shop/admin/package.json', '{}');
+    host.write('/srv/shop/admin/app.mjs', own('site.mjs'));
+    await host.run(install('shop/admin', 'app.mjs --port 8300'));
+    expect(await curl('http://127.0.0.1:8300/name')).toBe('admin');
+    await host.run('limpet service uninstall --service admin\nrm -r /srv/shop/admin');
+  });
+
   test('the status lists all services, also beside one that hangs, and --service chooses one', async () => {
     expect(await host.run('cd /\nlimpet status')).toMatch(/^news +127\.0\.0\.1:8200 +running +1 +0 +\d+ MiB\nshop /m);
     await host.run(`kill -STOP ${await pidOf('news')}`);
@@ -128,9 +136,23 @@ describe('the second site', () => {
 
     host.write('/srv/shop/limpet.config.yaml', 'proxyProtocol: on\ntrustProxy: 10.0.0.1\n');
     expect(await host.refusal(installWiki)).toContain('--proxy-protocol off');
+    const filter = '/etc/systemd/system/shop.socket.d/office.conf';
+    host.write(filter, '[Socket]\nIPAddressDeny=10.0.0.0/8\n');
+    await host.run('systemctl daemon-reload');
+    expect(await host.refusal(installWiki)).toContain('you have limited who can reach shop.socket');
+    await host.run(`rm ${filter}\nsystemctl daemon-reload`);
     await host.run('rm limpet.config.yaml\nnpm install ../3.0.0.tgz');
     expect(await host.refusal(installWiki)).toContain('its Limpet is too old. Install this version in /srv/shop');
-    await host.run(`npm install ./${tarballName}\nsystemctl stop shop`);
+    // As on a site that takes pushes, the machine's command stays on the former release.
+    const pointCommand = (from: string, to: string): Promise<string> =>
+      host.run(
+        `sed -i '/^exec\\|"launcher"/s,/srv/${from}/,/srv/${to}/,' /usr/local/bin/limpet /etc/limpet/shop.service.json`,
+      );
+    await host.run(`mkdir /srv/old\ncp -a node_modules /srv/old\nnpm install ./${tarballName}`);
+    await pointCommand('shop', 'old');
+    expect(await host.refusal(installWiki)).toContain('/usr/local/bin/limpet is too old');
+    await pointCommand('old', 'shop');
+    await host.run('systemctl stop shop');
     expect(await host.refusal(installWiki)).toContain('systemctl start shop');
     await host.run('systemctl start shop');
     expect(await countOrders(host)).toBe(orders);
@@ -288,6 +310,16 @@ describe('behind the front', () => {
     await host.reboot();
     await addNames(host);
     await expectSession();
+  });
+
+  test('a reboot lets a running request finish', async () => {
+    // The client has no order against the site, and ignores the signal of the shutdown.
+    const client = `trap "" TERM; curl -sSN https://shop.test/slow >/root/slow`;
+    await host.run(`systemd-run --unit slow sh -c '${client}'`);
+    await host.until('grep begun /root/slow');
+    await host.reboot();
+    await addNames(host);
+    expect(await host.run('cat /root/slow')).toBe('begun and ended');
   });
 });
 

@@ -1,7 +1,15 @@
 import { join } from 'node:path';
 import { Changes, readPresent } from '../changes.ts';
 import { flagsBehindFront } from '../https/domains.ts';
-import { digestOf, formatRecord, type InstalledService, recordFileOf, startArguments } from '../installed-services.ts';
+import {
+  digestOf,
+  formatRecord,
+  type InstalledService,
+  readServices,
+  recordFileOf,
+  startArguments,
+} from '../installed-services.ts';
+import { launcherFile } from '../launcher.ts';
 import { problemOf, runProgram, serviceError } from '../machine.ts';
 import { addressesIn } from '../ports.ts';
 import { parseResult } from '../run-as-user.ts';
@@ -12,6 +20,8 @@ import { removeFront, startFront, syncFront, writeFront } from './haproxy.ts';
 import { findInnerPorts, innerPortsOf, readSites } from './sites.ts';
 
 /* The second site's install moves the first one behind the front. That changes its ports, and nothing else about it. */
+
+const frontSinceMajor = 4;
 
 /** The record that the site will have. Throws LIMPET_SERVICE, with the step to take, if it cannot move now. Changes nothing. */
 export async function planMove(site: InstalledService, reserved: readonly number[]): Promise<InstalledService> {
@@ -42,20 +52,34 @@ function checkMove(site: InstalledService): number {
     throw serviceError(
       `you have set its ExecStart or ListenStream. Take that back: systemctl cat ${name}.service ${name}.socket shows it`,
     );
+  if (/^\s*(?:IPAddressDeny|BindToDevice)\s*=\s*\S/m.test(runProgram(['systemctl', 'cat', units.socket])))
+    throw serviceError(
+      `you have limited who can reach ${units.socket}, which would see only the front. Move that rule to the firewall or into the app: systemctl cat ${units.socket} shows it`,
+    );
   const checked = runAsService(site, ['check', '--json', ...startArguments({ start: { ...site.start, rest: [] } })]);
   const { settings } = parseResult(checked.output);
   if (settings === undefined)
     throw serviceError(`its settings have a problem, which limpet check --service ${name} shows`);
   if (settings.behindFront === undefined)
     throw serviceError(
-      `its Limpet is too old. ${hasReleases ? 'Install this version in its repository, and push that' : `Install this version in ${folder}`}`,
+      `its Limpet is too old. Install this version in ${folder}${hasReleases ? ' and in its repository, and push that' : ''}`,
     );
+  checkLauncher();
   if (settings.proxyProtocol === 'on')
     throw serviceError(
       `the front takes no PROXY header. Turn that off in your proxy, and run limpet service install --service ${name} --proxy-protocol off`,
     );
   checkTakeover(site, 'check-restart');
   return settings.connections * settings.balancers;
+}
+
+/** A `limpet` command that does not know the front would take it for another program, and leave it behind at an uninstall. */
+function checkLauncher(): void {
+  const owner = readServices().find(({ launcher }) => launcher === readPresent(launcherFile));
+  if (owner !== undefined && Number.parseInt(runProgram([launcherFile, '--version']), 10) < frontSinceMajor)
+    throw serviceError(
+      `the command ${launcherFile} is too old. Install this version in ${owner.folder}, and run npx limpet service install there`,
+    );
 }
 
 /** Restarts the site on its inner ports, and starts the front. Otherwise it takes that back, and throws LIMPET_SERVICE. */

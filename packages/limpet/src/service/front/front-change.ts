@@ -68,7 +68,7 @@ export class FrontChange {
   async #move(first: InstalledService, say: (line: string) => void): Promise<void> {
     const { name } = first;
     say(
-      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once, and keeps its sessions. The ports refuse visitors for about a second`,
+      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once, and keeps its sessions. Visitors fail while its app ends, and for about a second more`,
     );
     await moveSite(first);
   }

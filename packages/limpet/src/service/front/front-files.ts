@@ -2,12 +2,10 @@ import { join } from 'node:path';
 import { frontAddress, httpPort, httpsPort } from '@limpet/core';
 import type { InnerPorts } from '../https/domains.ts';
 import { recordsFolder } from '../installed-services.ts';
-import { unitsFolder } from '../service-files.ts';
+import { frontName, frontUnit, unitsFolder } from '../service-files.ts';
 
 /* The texts of the front's files. They use only what the manuals of HAProxy 2.4 to 3.2 all have. */
 
-export const frontName = 'limpet-front';
-export const frontUnit = `${frontName}.service`;
 export const frontUnitFile = join(unitsFolder, frontUnit);
 export const frontConfigFile = join(recordsFolder, `${frontName}.cfg`);
 export const frontSocket = `/run/${frontName}/control`;

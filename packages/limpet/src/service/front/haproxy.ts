@@ -5,14 +5,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readPresent, writeWhole } from '../changes.ts';
 import { digestOf, type Service } from '../installed-services.ts';
 import { findAccount, hasIpv6, runProgram, serviceError, tryProgram } from '../machine.ts';
+import { frontName, frontUnit } from '../service-files.ts';
 import { Units } from '../units.ts';
 import {
   formatFrontConfig,
   formatFrontUnit,
   frontConfigFile,
-  frontName,
   frontSocket,
-  frontUnit,
   frontUnitFile,
   planCaps,
 } from './front-files.ts';
