@@ -59,7 +59,7 @@ export class GzipEncoder {
 
   /** A flush ends at a byte's border, so the blocks of separate calls make one deflate stream. */
   #deflate(piece: Buffer, finishFlush: number): Buffer {
-    // For an empty buffer, crc32 of Node 20 may return 0 in place of the checksum so far.
+    // For an empty buffer, which may have no address, zlib's crc32 returns 0 in place of the checksum so far.
     if (piece.length > 0) this.#checksum = crc32(piece, this.#checksum);
     this.#length += piece.length;
     const options = { level: gzipLevel, finishFlush, dictionary: this.#history, chunkSize: chunkSizeFor(piece) };
