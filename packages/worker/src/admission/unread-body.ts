@@ -9,8 +9,6 @@ const checkMs = 250;
 const unwantedMs = 500;
 /** Node's own server lets any other body lie for its `keepAliveTimeout` and this much more. */
 const keepAliveSlackMs = 1_000;
-/** A stop does not wait for a body that has lain unread for so long, because the app may never read on. */
-const stopWaitsMs = 6_000;
 /** These throw once a response has begun. */
 const headMethods = ['writeHead', 'setHeader', 'setHeaders', 'appendHeader', 'removeHeader'] as const;
 
@@ -33,16 +31,15 @@ function isAbandoned({ status, hasReader, unreadMs, keepAliveMs }: BodyUse): boo
 }
 
 /**
- * Follows a body that is incomplete when its response has been sent, until the app has read it or never will. Node no longer watches such a
- * request, so the app would get no event for a cut. `socket`: the connection from the balancer. `holdStop` makes a stop wait until its result
- * is called.
+ * Follows a body that is incomplete when its response has been sent, and calls `onOver` when the app has read it, or never will. Node no
+ * longer watches such a request, so the app would get no event for a cut. `socket`: the connection from the balancer.
  */
 export function followUnreadBody(
   req: IncomingMessage,
   res: ServerResponse,
   socket: Socket,
   keepAliveMs: number,
-  holdStop: () => () => void,
+  onOver: () => void,
 ): void {
   // The balancer may have sent a small body whole, and then sends its next request on this connection.
   const isSmall = Number(req.headers['content-length']) <= replayBytesMax;
@@ -50,17 +47,12 @@ export function followUnreadBody(
   let takenBytes = 0;
   let unreadMs = 0;
   let isGivenUp = false;
-  let release: (() => void) | null = holdStop();
-  const letStopGo = (): void => {
-    release?.();
-    release = null;
-  };
   const hasReader = (): boolean => req.listenerCount('data') + req.listenerCount('readable') > 0;
   const end = (): void => {
     timer.clear();
     req.off('close', end);
     socket.off('close', onClose);
-    letStopGo();
+    onOver();
   };
   const onClose = (): void => {
     if (req.complete) return;
@@ -79,8 +71,6 @@ export function followUnreadBody(
     const taken = (req.complete ? 0 : socket.bytesRead) - req.readableLength;
     unreadMs = req.readableLength > 0 && taken === takenBytes ? unreadMs + checkMs : 0;
     takenBytes = taken;
-    if (unreadMs < stopWaitsMs) release ??= holdStop();
-    else letStopGo();
     timer.refresh();
     check();
   }, checkMs).unref();

@@ -145,6 +145,7 @@ test.each([
   ["script: './binary'", '--as-is ./binary --nodes 1'],
   ["script: 'app.js', interpreter: 'node@20.1.0'", 'app.js --nodes 1'],
   ["script: 'app.js', interpreter: process.env.NODE_BIN", 'app.js --nodes 1'],
+  ["script: 'www', interpreter: process.execPath", 'www --nodes 1'],
   ["script: 'www', args: ['-v']", 'www --nodes 1 -- -v'],
   ["script: 'app.js', node_args: ['-r', 'dotenv/config']", "app.js --nodes 1 --node-args '-r dotenv/config'"],
 ])('runs { %s } as it is only if it is no Node app', (app, words) => {

@@ -113,10 +113,13 @@ class Pm2App {
 
   /** Whether it is no Node app, which Limpet could load. */
   get isAsIs(): boolean {
-    const [program = ''] = (this.#interpreter ?? this.#script).split(/\s/);
+    const interpreter = this.#interpreter;
+    // An interpreter that the file computes says nothing, so the script decides.
+    const isUnknown = gapPattern.test(interpreter ?? '');
+    if (isUnknown && this.#hasNodeEnding) return false;
+    const [program = ''] = (isUnknown ? this.#script : (interpreter ?? this.#script)).split(/\s/);
     if (/^(?:node|nodejs|tsx|ts-node|npm|npx|pnpm|yarn)$/.test(basename(program)) || program.includes('node_modules/'))
       return false;
-    if (gapPattern.test(program)) return !this.#hasNodeEnding;
     if (isFile(this.#pathOf(`node_modules/.bin/${program}`))) return false;
     return !/^#!.*\bnode\b/.test(this.#readFile(program));
   }
