@@ -204,3 +204,11 @@ describe('an app that stops reading a body', () => {
     expect(await responseOf(stream)).toMatchObject({ status, reset: constants.NGHTTP2_NO_ERROR });
   });
 });
+
+test('a stop waits only for some seconds for a body that the app never reads on, and cuts no request', async () => {
+  await get('/keep-alive/3600000');
+  const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
+  upload?.stream.end(Buffer.alloc(4_999_000));
+  await operate(cluster, 'stop');
+  expect(cluster.output()).not.toContain('running request was cut');
+});

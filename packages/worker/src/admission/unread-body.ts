@@ -9,6 +9,8 @@ const checkMs = 250;
 const unwantedMs = 500;
 /** Node's own server lets any other body lie for its `keepAliveTimeout` and this much more. */
 const keepAliveSlackMs = 1_000;
+/** The longest pause while the worker stops. The app may never read on, and its `server.close()` would wait for the connection. */
+const pausedAtStopMs = 6_000;
 /** These throw once a response has begun. */
 const headMethods = ['writeHead', 'setHeader', 'setHeaders', 'appendHeader', 'removeHeader'] as const;
 
@@ -21,12 +23,14 @@ interface BodyUse {
   readonly unreadMs: number;
   /** The `keepAliveTimeout` of the app's server; 0: no limit. */
   readonly keepAliveMs: number;
+  readonly isStopping: boolean;
 }
 
 /** Whether the worker ends the connection, so that the balancer discards the rest of the body. */
-function isAbandoned({ status, hasReader, unreadMs, keepAliveMs }: BodyUse): boolean {
+function isAbandoned({ status, hasReader, unreadMs, keepAliveMs, isStopping }: BodyUse): boolean {
   if (!hasReader && status >= 300) return true;
   if (!hasReader || status >= 400) return unreadMs >= unwantedMs;
+  if (isStopping && unreadMs >= pausedAtStopMs) return true;
   return keepAliveMs > 0 && unreadMs >= keepAliveMs + keepAliveSlackMs;
 }
 
@@ -38,7 +42,7 @@ export function followUnreadBody(
   req: IncomingMessage,
   res: ServerResponse,
   socket: Socket,
-  keepAliveMs: number,
+  { keepAliveMs, isStopping }: { readonly keepAliveMs: number; isStopping(): boolean },
   onOver: () => void,
 ): void {
   // The balancer may have sent a small body whole, and then sends its next request on this connection.
@@ -61,7 +65,8 @@ export function followUnreadBody(
     if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader() || !req.readableFlowing)) failAtEnd(req, res);
   };
   const check = (): void => {
-    if (!isAbandoned({ status: res.statusCode, hasReader: hasReader(), unreadMs, keepAliveMs })) return;
+    const use = { status: res.statusCode, hasReader: hasReader(), unreadMs, keepAliveMs, isStopping: isStopping() };
+    if (!isAbandoned(use)) return;
     isGivenUp = true;
     if (req.complete) end();
     else if (!isSmall) socket.destroy();
