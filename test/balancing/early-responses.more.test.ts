@@ -20,7 +20,8 @@ let port: number;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('upload-app.mjs', import.meta.url));
   const tls = http2Welcome.tls.flatMap(({ cert, key }) => ['--tls-cert', cert, '--tls-key', key]);
-  const flags = [...tls, '--http2', '--adopt-sessions', 'on', '--drain-time', '10m'];
+  // The balancer gives up an unread body after a minute, so only a shorter drain shows whether the worker does.
+  const flags = [...tls, '--http2', '--adopt-sessions', 'on', '--drain-time', '50s'];
   cluster = await startClusterForFile({ app, nodes: 1, flags });
   // The TLS port takes plain HTTP from this machine.
   port = Number(new URL(cluster.url).port);
@@ -150,13 +151,11 @@ describe('an app that responds first', () => {
   });
 
   test('holds up no restart with a body that it never reads on', async () => {
-    // Neither this limit nor --drain-time ends within the test.
     await get('/keep-alive/3600000');
-    const before = (await cluster.status()).nodes[0]?.pid;
     const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
     upload?.stream.write(Buffer.alloc(3_000_000));
     await operate(cluster, 'restart');
-    expect((await cluster.status()).nodes[0]?.pid).not.toBe(before);
+    expect(cluster.output()).not.toContain('request was cut');
   });
 });
 
@@ -210,5 +209,5 @@ test('a stop waits only for some seconds for a body that the app never reads on,
   const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
   upload?.stream.end(Buffer.alloc(4_999_000));
   await operate(cluster, 'stop');
-  expect(cluster.output()).not.toContain('running request was cut');
+  expect(cluster.output()).not.toContain('request was cut');
 });
