@@ -141,7 +141,14 @@ describe('cluster', () => {
       });
     const timer = setInterval(() => outcomes.push(ask()), 20);
     await vi.waitFor(() => expect(outcomes.length).toBeGreaterThan(20));
+    // The balancer gets its order to stop while connections wait in the backlog, as on a busy machine.
+    const pid = cluster.status().balancers[0]?.pid ?? expect.unreachable();
+    process.kill(pid, 'SIGSTOP');
+    outcomes.push(...Array.from({ length: 100 }, ask));
+    const { length } = outcomes;
+    await vi.waitFor(() => expect(outcomes.length).toBeGreaterThan(length + 2));
     const stopped = cluster.stop();
+    process.kill(pid, 'SIGCONT');
     const before = outcomes.length;
     await stopped;
     clearInterval(timer);
