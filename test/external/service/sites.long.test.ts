@@ -314,12 +314,12 @@ describe('behind the front', () => {
 
   test('a reboot lets a running request finish', async () => {
     // The client has no order against the site, and ignores the signal of the shutdown.
-    const client = `trap "" TERM; curl -sSN https://shop.test/slow >/root/slow`;
+    const client = `trap "" TERM; curl -sSN https://shop.test/slow >/srv/slow`;
     await host.run(`systemd-run --unit slow sh -c '${client}'`);
-    await host.until('grep begun /root/slow');
+    await host.until('grep begun /srv/slow');
     await host.reboot();
     await addNames(host);
-    expect(await host.run('cat /root/slow')).toBe('begun and ended');
+    expect(await host.run('cat /srv/slow')).toBe('begun and ended');
   });
 });
 

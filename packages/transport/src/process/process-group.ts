@@ -222,19 +222,17 @@ const isWrapper = ({ commandLine }: GroupMember): boolean =>
   runnerPattern.test(commandLine) || shellPattern.test(commandLine);
 
 /**
- * Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it. Any
- * other reader might store a cut input as if it were whole.
+ * Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it,
+ * and ends by itself. Any other reader might store a cut input as if it were whole.
  */
 function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
   const isTop = ({ parent }: GroupMember): boolean => {
     const above = members.find(({ pid }) => pid === parent);
     return !above || (isWrapper(above) && isTop(above));
   };
-  const top = members.filter(isTop);
-  const pipes = top.map(({ pid }) => readProcLink(pid, 'fd/1')).filter((name) => name.startsWith('pipe:'));
-  return top.filter(
-    ({ pid, commandLine }) => !teePattern.test(commandLine) || !pipes.includes(readProcLink(pid, 'fd/0')),
-  );
+  const endsWithInput = ({ pid, commandLine }: GroupMember): boolean =>
+    teePattern.test(commandLine) && readProcLink(pid, 'fd/0').startsWith('pipe:');
+  return members.filter((member) => isTop(member) && !endsWithInput(member));
 }
 
 function askPs(group: number): readonly GroupMember[] {
