@@ -1,0 +1,61 @@
+import { existsSync, realpathSync } from 'node:fs';
+import { relative } from 'node:path';
+import { may } from '../access.ts';
+import { isCertbotFile } from '../https/certbot-advice.ts';
+import { startArguments } from '../installed-services.ts';
+import { type Account, asUser, serviceError, type tryProgram, tryProgramAs } from '../machine.ts';
+import type { NamedFiles } from '../own-files.ts';
+import { commandIn } from '../plan/choose-limpet.ts';
+import { parseResult } from '../run-as-user.ts';
+import type { ServicePlan } from '../service-files.ts';
+import { presentFolderOf } from './install-context.ts';
+
+/* What an install asks the service's own Limpet, as the service's user. */
+
+/** The app may have changed its Limpet or its configuration file, so that a command never ends. */
+export const limited = { timeout: 120_000 };
+
+function runLimpet(plan: ServicePlan, account: Account, words: readonly string[]): ReturnType<typeof tryProgram> {
+  const folder = presentFolderOf(plan);
+  const env = { LIMPET_RUN_DIR: plan.runDir, PWD: folder };
+  return tryProgramAs(account, [plan.node, '--', commandIn(folder) ?? plan.hookCommand, ...words], {
+    cwd: folder,
+    env,
+    ...limited,
+  });
+}
+
+export function askLimpet(plan: ServicePlan, account: Account, words: readonly string[]) {
+  return parseResult(runLimpet(plan, account, words).output);
+}
+
+export function assertCanRun(plan: ServicePlan, account: Account): void {
+  const folder = presentFolderOf(plan);
+  const command = commandIn(folder) ?? plan.hookCommand;
+  const closed = [plan.node, plan.folder, folder, command].find((path) => !may(account, '-r', path));
+  if (closed !== undefined)
+    throw serviceError(
+      `the user ${account.name} cannot read ${closed}: install Node for all users, and put the app in a folder such as /srv/${plan.name} that all can read. Or run the service as the login that owns them, with --user`,
+    );
+  if (!runLimpet(plan, account, ['service', '--help']).isOk)
+    throw serviceError(`${command} is too old for these units, or damaged: install this version of Limpet in the app`);
+  if (
+    plan.front !== undefined &&
+    !runLimpet(plan, account, ['start', '--help', 'all']).output.includes('--behind-front')
+  )
+    throw serviceError(`${command} is too old to serve behind the front: install this version of Limpet in the app`);
+}
+
+/** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
+export function checkSettings(plan: ServicePlan, named: NamedFiles, account: Account): string | null {
+  const { app } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
+  if (app !== undefined)
+    return app && asUser(account, () => relative(realpathSync(presentFolderOf(plan)), realpathSync(app)));
+  const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);
+  // A moved certificate would miss its renewals.
+  const movable = named.allOutside.filter((path) => !isCertbotFile(path));
+  const remedy = movable.some((path) => existsSync(path) && !may(account, '-r', path))
+    ? `\nIf you have named that file yourself, move it into ${plan.folder}, where Limpet lets the user read it.`
+    : '';
+  throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}`);
+}

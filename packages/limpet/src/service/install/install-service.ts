@@ -1,0 +1,149 @@
+import { join } from 'node:path';
+import { messageOf } from '../../base/terminal/units.ts';
+import { giveTo } from '../access.ts';
+import { allowPushes, lacksHome, prepareAccount } from '../account.ts';
+import { Changes, readPresent } from '../changes.ts';
+import { FrontChange } from '../front/front-change.ts';
+import { domainsOf, withoutDomains } from '../https/domains.ts';
+import { SiteCertificate } from '../https/site-certificate.ts';
+import { type InstalledService, readServices, stateFolderOf } from '../installed-services.ts';
+import { prepareLauncher } from '../launcher.ts';
+import { type Account, asUser, problemOf, runProgram, serviceError, tryProgram } from '../machine.ts';
+import { OwnFiles } from '../own-files.ts';
+import type { InstallRequest } from '../plan/plan-service.ts';
+import { addressesIn, assertPortsAreFree } from '../ports.ts';
+import { adoptRestored, findRestoredOwner } from '../restored-folder.ts';
+import { resolveSafely } from '../root-changes.ts';
+import { type ServicePlan, unitsFolder } from '../service-files.ts';
+import { Units } from '../units.ts';
+import { assertCanRun, checkSettings } from './ask-limpet.ts';
+import { prepareReleases } from './first-release.ts';
+import { type InstallContext, presentFolderOf, type Say } from './install-context.ts';
+import { assertCanChangeDomains, assertNameIsFree, findFormerUser } from './refusals.ts';
+import { assertServes, forgetDeploy, type Served, startService } from './start-service.ts';
+import { endHttps } from './uninstall-service.ts';
+import { compareFiles, writeFiles, writeRecord } from './write-files.ts';
+
+/** Makes or updates the service, and returns when it serves. Otherwise it undoes its changes, and throws LIMPET_SERVICE. */
+export async function installService(
+  request: InstallRequest,
+  installed: InstalledService | undefined,
+  say: Say,
+): Promise<Served> {
+  const { plan } = request;
+  const [units, changes] = [new Units(plan.name), new Changes()];
+  const formerUser = findFormerUser(plan, installed);
+  assertNameIsFree(plan, installed, formerUser);
+  assertCanChangeDomains(plan, installed);
+  const front = (plan.front ?? installed?.front) === undefined ? null : new FrontChange(plan);
+  await front?.prepare();
+  const certificate = domainsOf(plan).length > 0 ? new SiteCertificate(plan, installed, front, say) : null;
+  await certificate?.prepare();
+  await assertPortsAreFree(plan, readServices(), units.isWanted);
+  if (plan.hasReleases && !tryProgram(['sh', '-c', 'command -v git-shell']).isOk)
+    throw serviceError('--git needs git: install it, for example with apt-get install git');
+
+  const wasWanted = units.isWanted;
+  // Ctrl-C also ends the program for which this process waits, so the install fails and is undone.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
+  let served: Served;
+  try {
+    served = await applyChanges({ ...request, installed, formerUser, certificate, units, changes, say });
+    await front?.finish(say);
+    // Last, so that an install that is killed does not start at boot.
+    runProgram(['systemctl', 'enable', units.service]);
+  } catch (error) {
+    const state = undoChanges(plan, wasWanted, units, changes);
+    const failures = (await front?.undo()) ?? [];
+    throw serviceError(
+      [problemOf(error), ...changes.accessWarnings, ...changes.remains, state, ...failures].join('\n'),
+    );
+  }
+  changes.commit();
+  for (const line of changes.lines) say(line);
+  if (installed !== undefined && certificate === null) endHttps(installed, say);
+  return served;
+}
+
+async function applyChanges(install: InstallContext): Promise<Served> {
+  const { plan, named, namesApp, units, changes } = install;
+  const { account, formerOwner } = prepareUser(install);
+  const own = new OwnFiles(plan, named, account, changes);
+  const readsMore = own.openForReading(formerOwner);
+  assertCanRun(plan, account);
+  own.chooseShared();
+  // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
+  const isCheckedLater = own.needsStop && presentFolderOf(plan) !== plan.folder;
+  await provideCertificate(install, account, !isCheckedLater);
+  let appFile = isCheckedLater ? null : checkSettings(plan, named, account);
+  if (plan.hasReleases) asUser(account, () => prepareReleases(plan, own, changes));
+  const { file: hookCommand, launcher } = prepareLauncher(plan, plan.hookCommand, account, changes);
+  const files = compareFiles(install, hookCommand, account);
+
+  // From here on, the service may be interrupted.
+  if (files.hasNewAddress) units.stop();
+  else if (namesApp || own.needsStop || lacksHome(plan, account)) units.pause();
+  const writesMore = own.openForWriting();
+  own.move();
+  if (isCheckedLater) appFile = checkSettings(plan, named, account);
+  if (plan.hasReleases) allowPushes(plan, account, changes);
+  if (namesApp) asUser(account, () => forgetDeploy(plan, changes));
+  writeFiles(install, files, account);
+  writeRecord(install, { digests: files.digests, launcher });
+  runProgram(['systemctl', 'daemon-reload']);
+
+  const served = startService(install, account, files.hasNewUnit || readsMore || writesMore);
+  if (namesApp) asUser(account, () => assertServes(plan, appFile, served));
+  return served;
+}
+
+/** Makes the service's user, and passes the service's data on to that user. `formerOwner` has had the app's files so far. */
+function prepareUser({ plan, installed, formerUser, units, changes }: InstallContext) {
+  const restored = formerUser === null ? findRestoredOwner(plan, installed) : null;
+  const account = prepareAccount(plan, changes);
+  if (restored !== null) adoptRestored(plan, restored, account, changes);
+  if (formerUser !== null) {
+    units.pause();
+    for (const path of [stateFolderOf(plan.name), plan.runDir])
+      giveTo(account, resolveSafely(path) ?? path, changes, formerUser);
+  }
+  return { account, formerOwner: formerUser ?? restored };
+}
+
+async function provideCertificate(install: InstallContext, account: Account, canCheck: boolean): Promise<void> {
+  const { plan, named, installed, certificate, units, changes } = install;
+  if (certificate === null) return;
+  // A mistake in the other settings must not cost an order.
+  if (canCheck && domainsOf(installed).length === 0) checkSettings(withoutTls(plan), named, account);
+  await certificate.provide(account, units, changes);
+}
+
+const withoutTls = (plan: ServicePlan): ServicePlan => ({
+  ...plan,
+  start: { ...plan.start, flags: { ...withoutDomains(plan.start.flags), '--http2': ['false'] } },
+});
+
+/** Returns a sentence about the state of the machine. */
+function undoChanges({ name }: ServicePlan, wasWanted: boolean, units: Units, changes: Changes): string {
+  const socketFile = join(unitsFolder, units.socket);
+  const addresses = (): string => addressesIn(readPresent(socketFile)).join();
+  const [tried, isTouched] = [addresses(), units.isTouched];
+  const failures: string[] = [];
+  try {
+    if (isTouched && wasWanted) units.pause();
+    else if (isTouched) units.stop();
+  } catch (error) {
+    failures.push(messageOf(error));
+  }
+  failures.push(...changes.undo());
+  if (isTouched && addresses() !== tried) units.stop();
+  tryProgram(['systemctl', 'daemon-reload']);
+  if (isTouched) tryProgram(['systemctl', 'reset-failed', units.service, units.socket]);
+  const isBack = !isTouched || !wasWanted || units.start() === null;
+  if (failures.length > 0) return `Limpet could not undo all of its changes:\n${failures.join('\n')}`;
+  if (!isBack)
+    return `Limpet has undone its changes, but ${name} does not start as it was either: see journalctl -u ${name}`;
+  return isTouched && wasWanted
+    ? `Limpet has undone its changes, and ${name} serves as before.`
+    : `Nothing ${changes.remains.length > 0 ? 'else ' : ''}was changed. Repair the cause, and run the command again.`;
+}

@@ -1,0 +1,64 @@
+import { existsSync, realpathSync } from 'node:fs';
+import { relative } from 'node:path';
+import { isLogin } from '../account.ts';
+import { statOf } from '../changes.ts';
+import { domainsOf } from '../https/domains.ts';
+import { type InstalledService, readServices, recordFileOf, stateFolderOf, userOf } from '../installed-services.ts';
+import { type Account, findAccount, runProgram, serviceError } from '../machine.ts';
+import { findRestoredOwner } from '../restored-folder.ts';
+import { filesOf, type ServicePlan, unitsFolder } from '../service-files.ts';
+import { isChangedByHand, isUnit } from './write-files.ts';
+
+/* What an install refuses before it changes anything. */
+
+/** The user who has run the service so far, if the plan has another. */
+export function findFormerUser(plan: ServicePlan, installed: InstalledService | undefined): Account | null {
+  const name = installed === undefined ? plan.name : userOf(installed);
+  const account = name === userOf(plan) ? null : findAccount(name);
+  const isOwner = account !== null && statOf(stateFolderOf(plan.name))?.uid === account.uid;
+  return isOwner && (installed !== undefined || account.home === stateFolderOf(name)) ? account : null;
+}
+
+/** The name is also that of a user, a folder and two units, none of which may be somebody else's. */
+export function assertNameIsFree(
+  plan: ServicePlan,
+  installed: InstalledService | undefined,
+  former: Account | null,
+): void {
+  const { name } = plan;
+  const refuse = (why: string) => serviceError(`${why}: choose another name with --name`);
+  const other = readServices().find((one) => one.name === name);
+  if (other !== undefined && installed === undefined) throw refuse(`${name} is the service of ${other.folder}`);
+  const account = findAccount(userOf(plan));
+  if (plan.user === undefined && account !== null && isLogin(account))
+    throw serviceError(
+      `${name} is a login: run the service as that user with --user ${name}, or choose another --name`,
+    );
+  const state = existsSync(stateFolderOf(name)) ? statOf(realpathSync(stateFolderOf(name))) : undefined;
+  // Most folders in /var/lib are root's, so that proves nothing.
+  const isOwn =
+    former !== null ||
+    findRestoredOwner(plan, installed) !== null ||
+    (state?.uid === account?.uid && (account?.uid !== 0 || existsSync(plan.runDir)));
+  if (state !== undefined && !isOwn)
+    throw serviceError(
+      `${stateFolderOf(name)} belongs to another user: choose another name with --name. If it is from a backup, also restore ${recordFileOf(name)}`,
+    );
+  for (const file of filesOf(plan).filter(isUnit)) {
+    const { path } = file;
+    const loaded = runProgram(['systemctl', 'show', '--value', '-p', 'FragmentPath', relative(unitsFolder, path)]);
+    if (loaded !== '' && loaded !== path) throw refuse(`systemd has ${loaded} already`);
+    if ((installed === undefined || former !== null) && isChangedByHand(file, installed))
+      throw serviceError(`Limpet has not written ${path}: move it away to replace it, or choose another --name`);
+  }
+}
+
+/** Refuses before the check of the ports, for which the owner may have to stop the site's proxy. */
+export function assertCanChangeDomains(plan: ServicePlan, installed: InstalledService | undefined): void {
+  if (installed === undefined || domainsOf(plan).join() === domainsOf(installed).join()) return;
+  const edited = filesOf(plan).find((file) => isUnit(file) && isChangedByHand(file, installed));
+  if (edited !== undefined)
+    throw serviceError(
+      `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it anew`,
+    );
+}

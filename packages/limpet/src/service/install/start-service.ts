@@ -1,0 +1,50 @@
+import { realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Changes, readPresent, realOf } from '../changes.ts';
+import { workingFolderOf } from '../installed-services.ts';
+import { type Account, findAccount, serviceError } from '../machine.ts';
+import type { ServicePlan } from '../service-files.ts';
+import { askLimpet } from './ask-limpet.ts';
+import type { InstallContext } from './install-context.ts';
+
+/** What the running service says about itself. */
+export interface Served {
+  readonly account: Account;
+  /** Null for a service without an app. */
+  readonly file: string | null;
+  readonly node: string;
+}
+
+/** Returns when the service serves. It is started if it does not run on the plan's Node, or if it `hasChanged`. */
+export function startService({ plan, units, say }: InstallContext, account: Account, hasChanged: boolean): Served {
+  const isUpToDate = units.isActive && units.runningNode === realpathSync(plan.node);
+  if (hasChanged || !isUpToDate) {
+    say(
+      `waiting until ${plan.name} serves: journalctl -fu ${plan.name} shows its output, and Ctrl-C undoes the install`,
+    );
+    const journal = units.start();
+    if (journal !== null)
+      throw serviceError(`${plan.name} does not serve. journalctl -u ${plan.name} says:\n${journal}`);
+  }
+  const file: string | null = askLimpet(plan, account, ['status', '--json']).appFile ?? null;
+  // The user's home may have changed.
+  return { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node };
+}
+
+/** A unit that was changed by hand, or a setting from `systemctl edit`, may start something else. */
+export function assertServes(plan: ServicePlan, given: string | null, { file, node }: Served): void {
+  const wanted = given === null ? null : join(realpathSync(workingFolderOf(plan)), given);
+  if (node === realOf(plan.node) && (wanted === null || (file !== null && realOf(file) === wanted))) return;
+  throw serviceError(
+    `${plan.name} starts ${file} with ${node}, and not ${wanted} with ${plan.node}: take back your change of ExecStart, which systemctl cat ${plan.name} shows`,
+  );
+}
+
+/** Otherwise the next start would serve what was deployed last, and not the app that the command line names. */
+export function forgetDeploy({ runDir }: ServicePlan, changes: Changes): void {
+  const file = join(runDir, 'wishes.json');
+  const text = readPresent(file) ?? '';
+  if (!text.includes('isDeployed')) return;
+  const { isDeployed, ...rest } = JSON.parse(text);
+  changes.write(file, JSON.stringify(rest));
+}

@@ -1,0 +1,86 @@
+import { dirname } from 'node:path';
+import { isInside } from '../app-files.ts';
+import { readPresent } from '../changes.ts';
+import { digestOf, formatRecord, type InstalledService, recordFileOf, repositoryOf } from '../installed-services.ts';
+import { launcherFile } from '../launcher.ts';
+import { type Account, asUser, serviceError } from '../machine.ts';
+import { addressesIn } from '../ports.ts';
+import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../service-files.ts';
+import type { InstallContext } from './install-context.ts';
+
+/* Writes the units, the hooks and root's record, and leaves alone what a person has changed. */
+
+/** How the files on the machine differ from those of the plan. */
+export interface FileChanges {
+  readonly edited: readonly ServiceFile[];
+  readonly outdated: readonly ServiceFile[];
+  readonly digests: InstalledService['digests'];
+  readonly hasNewUnit: boolean;
+  /** A socket takes a new address only at its start, and a cluster without one has the port itself. */
+  readonly hasNewAddress: boolean;
+}
+
+export const isUnit = ({ path }: ServiceFile): boolean => path.startsWith(unitsFolder);
+
+const isPushHook = ({ path }: ServiceFile, { name }: ServicePlan): boolean => isInside(path, repositoryOf(name));
+
+/** The hook of pushes is in a folder of the user. */
+const asOwner = <Result>(file: ServiceFile, plan: ServicePlan, account: Account, act: () => Result): Result =>
+  asUser(isPushHook(file, plan) ? account : null, act);
+
+export function isChangedByHand({ path, text }: ServiceFile, installed: InstalledService | undefined): boolean {
+  const present = readPresent(path);
+  return present !== null && present !== text && digestOf(present) !== installed?.digests[path];
+}
+
+/** Changes nothing. `hookCommand` is the Limpet that root has chosen for the hooks. */
+export function compareFiles(
+  { plan, installed, hookFlag }: InstallContext,
+  hookCommand: string,
+  account: Account,
+): FileChanges {
+  const all = filesOf({ ...plan, hookCommand });
+  const edited = all.filter((file) => asOwner(file, plan, account, () => isChangedByHand(file, installed)));
+  const editedHook = edited.find((file) => isPushHook(file, plan));
+  if (hookFlag !== null && editedHook !== undefined)
+    throw serviceError(
+      `the ${hookFlag === '--test' ? 'test' : 'migration'} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it anew`,
+    );
+  const files = all.filter((file) => !edited.includes(file));
+  const outdated = files.filter((file) => asOwner(file, plan, account, () => readPresent(file.path)) !== file.text);
+  const isMoved = ({ path, text }: ServiceFile) => addressesIn(readPresent(path)).join() !== addressesIn(text).join();
+  return {
+    edited,
+    outdated,
+    digests: { ...installed?.digests, ...Object.fromEntries(files.map(({ path, text }) => [path, digestOf(text)])) },
+    hasNewUnit: outdated.some(({ path }) => path.endsWith('.service')),
+    hasNewAddress: outdated.filter(isUnit).some(isMoved),
+  };
+}
+
+export function writeFiles(
+  { plan, changes }: InstallContext,
+  { edited, outdated }: FileChanges,
+  account: Account,
+): void {
+  for (const { path } of edited)
+    changes.say(`warning: ${path} was changed by hand, and stays as it is; --print shows what Limpet would write`);
+  for (const file of outdated) {
+    asOwner(file, plan, account, () => changes.write(file.path, file.text));
+    changes.say(`wrote ${file.path}`);
+  }
+}
+
+export function writeRecord(
+  { plan, installed, changes }: InstallContext,
+  written: Pick<InstalledService, 'digests' | 'launcher'>,
+): void {
+  const { addresses, stopSeconds, hookCommand, ...service } = plan;
+  const record = recordFileOf(service.name);
+  for (const file of [record, launcherFile]) changes.makeFolder(dirname(file));
+  changes.write(record, formatRecord({ ...service, ...written }));
+  const present = readPresent(launcherFile);
+  if (present === written.launcher || (present !== null && present !== installed?.launcher)) return;
+  changes.write(launcherFile, written.launcher);
+  changes.say(`wrote ${launcherFile}`);
+}

@@ -1,0 +1,63 @@
+import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
+import { planInnerPorts } from '../front/sites.ts';
+import { chooseDomains, chooseStartFlags, domainsOf } from '../https/domains.ts';
+import type { InstalledService, Service } from '../installed-services.ts';
+import { chooseJobs } from '../jobs/choose-jobs.ts';
+import { hasIpv6 } from '../machine.ts';
+import { pushStepFlags } from './choose-push-steps.ts';
+
+/* The flags of `limpet start` in the service's unit. */
+
+export type StartFlags = Service['start']['flags'];
+
+/** The flags of the install itself, which `limpet start` does not get as they were typed. */
+const ownFlags: readonly string[] = [
+  '--name',
+  serviceFlag.flag,
+  '--git',
+  '--print',
+  '--user',
+  '--shared',
+  '--writable',
+  '--domain',
+  '--drop-domain',
+  '--job',
+  '--drop-job',
+  ...pushStepFlags,
+];
+
+/** `former` is the installed service, if the command line only changes its options. */
+export async function chooseFlags(
+  call: Invocation,
+  name: string,
+  installed: InstalledService | undefined,
+  former: Service | undefined,
+): Promise<{ readonly flags: StartFlags; readonly isBehindFront: boolean }> {
+  const domains = chooseDomains(call.flags, domainsOf(installed));
+  const inner = domains.length === 0 ? undefined : await planInnerPorts(name, installed);
+  const flags = chooseStartFlags({
+    name,
+    domains,
+    inner,
+    hadDomains: domainsOf(installed).length > 0,
+    hasIpv6: hasIpv6(),
+    kept: keepFlags(call, former),
+    given: Object.fromEntries([...call.flags].filter(([flag]) => !ownFlags.includes(flag))),
+  });
+  return { flags, isBehindFront: inner !== undefined };
+}
+
+/** The flags of `former`, with the jobs that the command line adds or removes. */
+function keepFlags(call: Invocation, former: Service | undefined): StartFlags {
+  const jobs = chooseJobs(call.flags, former?.start.flags['--job'] ?? []);
+  const kept = { ...former?.start.flags };
+  if (call.flags.has('--job') || call.flags.has('--drop-job')) kept['--job'] = jobs;
+  return Object.fromEntries(
+    Object.entries(kept).filter(([flag, values]) => values.length > 0 && !former?.chosenFlags?.includes(flag)),
+  );
+}
+
+export function assertNoPassword(flags: StartFlags): void {
+  if (/:\/\/[^/]*@|password=/i.test(flags['--store']?.[0] ?? ''))
+    throw usageError('every user can read a unit: put the password of --store into the configuration file');
+}

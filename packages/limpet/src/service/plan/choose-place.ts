@@ -1,0 +1,55 @@
+import { existsSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { logicalFolder } from '../../base/app/release-link.ts';
+import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
+import {
+  findServiceAt,
+  type InstalledService,
+  isInOtherApp,
+  namePattern,
+  onlyService,
+  repositoryOf,
+  type Service,
+  serviceNamed,
+} from '../installed-services.ts';
+import { frontName } from '../service-files.ts';
+
+/* Which service a command line means, and where that service lives. */
+
+export type Place = Pick<Service, 'name' | 'folder' | 'hasReleases'>;
+
+/** The installed service that the command line means: by its name, by its folder, or, outside the folder of any app, the only one. */
+export function findInstalled(call: Invocation, services: readonly InstalledService[]): InstalledService | undefined {
+  const [[name], [chosen]] = [call.flags.get('--name') ?? [], call.flags.get(serviceFlag.flag) ?? []];
+  if (name !== undefined && chosen !== undefined) throw usageError('give either --service or --name');
+  if (chosen !== undefined) return serviceNamed(services, chosen);
+  if (name !== undefined) return services.find((one) => one.name === name);
+  if (namesApp(call)) return services.find(({ folder }) => folder === logicalFolder(call));
+  if (isInOtherApp(services, call.folder)) return undefined;
+  const local = findServiceAt(services, call.folder);
+  return local ?? (existsSync(join(call.folder, 'package.json')) ? undefined : onlyService(services));
+}
+
+export const namesApp = ({ words, rest, flags }: Invocation): boolean =>
+  words.length + rest.length > 0 || flags.has('--upstream');
+
+/** `former` is the installed service, if the command line only changes its options. */
+export function choosePlace(call: Invocation, installed: Service | undefined, former: Service | undefined): Place {
+  const folder = former?.folder ?? logicalFolder(call);
+  const name = call.flags.get('--name')?.[0] ?? installed?.name ?? nameOf(folder);
+  if (name === frontName) throw usageError(`${name} is the name of the front: choose another with --name`);
+  if (!namePattern.test(name))
+    throw usageError(`"${name}" cannot name a service: give --name a small letter, then up to 30 more, digits or -`);
+  if (/[\p{Cc}\\]|\s$/u.test(folder)) throw usageError(`systemd cannot work in "${folder}": rename the folder`);
+  return { name, folder, hasReleases: call.flags.has('--git') || existsSync(repositoryOf(name)) };
+}
+
+export function assertFolderExists({ folder }: Place): void {
+  if (!existsSync(folder)) throw usageError(`the app's folder ${folder} is missing`);
+}
+
+/** `/srv/shop` and `/srv/shop/current` give `shop`. */
+const nameOf = (folder: string): string =>
+  basename(basename(folder) === 'current' ? dirname(folder) : folder)
+    .toLowerCase()
+    .replaceAll(/[. ]/g, '-');

@@ -1,0 +1,84 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Settings } from '@limpet/config';
+import type { Invocation } from '../../base/line/command.ts';
+import { outermost } from '../app-files.ts';
+import { realOf } from '../changes.ts';
+import { domainsOf, httpsFolderOf } from '../https/domains.ts';
+import { type InstalledService, recordFileOf, type Service, stateFolderOf } from '../installed-services.ts';
+import type { NamedFiles } from '../own-files.ts';
+import { type ServicePlan, unitsFolder } from '../service-files.ts';
+import { assertFitsReleases, chooseApp } from './choose-app.ts';
+import { assertNoPassword, chooseFlags } from './choose-flags.ts';
+import { chooseLimpet } from './choose-limpet.ts';
+import { choosePaths } from './choose-paths.ts';
+import { assertFolderExists, choosePlace, namesApp } from './choose-place.ts';
+import { choosePorts, planAddresses } from './choose-ports.ts';
+import { choosePushSteps, findHookFlag, type HookFlag } from './choose-push-steps.ts';
+import { chooseNode, chooseUser, findPresentAccount } from './choose-user.ts';
+import { readConfig } from './read-config.ts';
+
+export interface InstallRequest {
+  readonly plan: ServicePlan;
+  readonly settings: Settings;
+  readonly named: NamedFiles;
+  /** Whether the command line says what to serve. Otherwise it only changes options. */
+  readonly namesApp: boolean;
+  /** A flag of the hook of pushes that the command line sets or removes. */
+  readonly hookFlag: HookFlag | null;
+}
+
+/** Changes nothing. Without an app, the command line adds to what is `installed`. Throws LIMPET_USAGE or LIMPET_OPTIONS. */
+export async function planService(call: Invocation, installed: InstalledService | undefined): Promise<InstallRequest> {
+  const former = namesApp(call) ? undefined : installed;
+  const place = choosePlace(call, installed, former);
+  const asked = await chooseFlags(call, place.name, installed, former);
+  assertFolderExists(place);
+  const user = chooseUser(call, place.name, installed);
+  const node = chooseNode(call, installed);
+  const account = findPresentAccount(place.name, user, installed);
+  const config = await readConfig(call, asked.flags, place, account, node);
+  const { settings, portFlags } = await choosePorts(config, place.name, installed);
+  const start = { ...chooseApp(former?.start ?? call, config, place), flags: { ...asked.flags, ...portFlags } };
+  assertNoPassword(start.flags);
+  assertFitsReleases(call, place, start, settings);
+  const pushSteps = choosePushSteps(call, installed, settings, place.hasReleases);
+  const { paths, named } = choosePaths(call, installed, place, start, config, account);
+  const limpet = chooseLimpet(place, installed);
+  const plan: ServicePlan = {
+    ...place,
+    ...(user !== undefined && { user }),
+    ...paths,
+    ...pushSteps,
+    ...(Object.keys(portFlags).length > 0 && { chosenFlags: Object.keys(portFlags) }),
+    ...(asked.isBehindFront && { front: planFront(settings, installed) }),
+    runDir: config.origins.runDir === 'default' ? join(stateFolderOf(place.name), 'limpet') : settings.runDir,
+    node,
+    ...limpet,
+    start,
+    ...(await planAddresses(settings)),
+    stopSeconds: stopSecondsOf(settings),
+  };
+  return { plan, settings, named, namesApp: former === undefined, hookFlag: findHookFlag(call) };
+}
+
+const planFront = (settings: Settings, installed: Service | undefined): NonNullable<Service['front']> => ({
+  sinceMs: installed?.front?.sinceMs ?? Date.now(),
+  connections: settings.connections * settings.balancers,
+});
+
+/** What a stop may take besides the time that requests and the app's own shutdown have. */
+const saveSeconds = 90;
+
+const stopSecondsOf = ({ stopTimeout, killTimeout }: Settings): number =>
+  saveSeconds + Math.ceil(((stopTimeout ?? 0) + killTimeout) / 1_000);
+
+/** All that a restore of the service needs. */
+export function listBackupPaths({ plan, named }: InstallRequest): readonly string[] {
+  const { name, folder, runDir } = plan;
+  const https = domainsOf(plan).length > 0 ? [httpsFolderOf(name)] : [];
+  const settings = [`${name}.service.d`, `${name}.socket.d`].map((one) => join(unitsFolder, one)).filter(existsSync);
+  const paths = [folder, stateFolderOf(name), runDir, recordFileOf(name), ...https, ...named.outside, ...settings];
+  // tar takes a link without what it leads to.
+  return outermost([...paths, ...[folder, stateFolderOf(name)].map((path) => realOf(path) ?? path)]);
+}
