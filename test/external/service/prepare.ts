@@ -36,6 +36,7 @@ const earlierReleases = {
   '1.0.0': '0869cfcc',
   '2.0.0': '83693867',
   '3.0.0': 'fa1bc10e',
+  '4.0.0': '841274b9',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */
@@ -92,7 +93,8 @@ export async function writeFiles(folder: string): Promise<string> {
   // npm in a host finds all that it installs in this cache.
   const fill =
     'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
-  for (const [name, tarball] of Object.entries({ own: `shop/${tarballName}`, last: '3.0.0.tgz', old: 'former.tgz' }))
+  const tarballs = { own: `shop/${tarballName}`, four: '4.0.0.tgz', three: '3.0.0.tgz', old: 'former.tgz' };
+  for (const [name, tarball] of Object.entries(tarballs))
     await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
   // serve is the manual's server for a folder of files.
   await runOnMachine(
