@@ -172,6 +172,56 @@ test('shows a gap for each value of a worker that is an expression', () => {
   expect(said).toContain('Fill in');
 });
 
+test.each([
+  ['False', 'True'],
+  ['FALSE', 'TRUE'],
+  ['no', 'yes'],
+  ['Off # for now', 'On'],
+])('reads %s and %s in YAML as false and true', (no, yes) => {
+  const site = `  - script: app.js\n    watch: ${no}\n    wait_ready: ${yes}`;
+  const report = `  - script: report.js\n    autorestart: ${no}\n    cron: 17 3 * * *`;
+  expect(start('process.yml', `apps:\n${site}\n${report}`)).toContain(
+    "  limpet start app.js --nodes 1 --wait-ready --job '17 3 * * * node report.js' --kill-signal SIGINT\n",
+  );
+});
+
+test.each(['', ' ~', ' null', ' Null # none', ' []'])('reads "watch:%s" in YAML as no value', (value) => {
+  for (const rest of ['', '\n', '\r\n    name: shop'])
+    expect(start('process.yml', `apps:\n  - script: app.js\n    watch:${value}${rest}`)).toContain(
+      '  limpet start app.js --nodes 1\n',
+    );
+});
+
+test('turns on no switch that the file computes', () => {
+  const apps = "{ script: 'a.js', watch: isDev }, { script: 'r.js', autorestart: isDev, cron_restart: '0 3 * * *' }";
+  const said = start('pm2.config.js', `module.exports = { apps: [${apps}] };`);
+  expect(said).toContain('  limpet start a.js --nodes 1 <watch>\n');
+  expect(said).toContain('The file computes autorestart for r.js');
+});
+
+test.each([
+  [
+    "script: 'node_modules/.bin/next', args: 'start -p 5000'",
+    'node_modules/.bin/next --nodes 1 --port 5000 -- start -p 5000',
+  ],
+  ["script: 'app.js', args: ['--port=5000'], env: { PORT: 3000 }", 'app.js --nodes 1 --port 5000 -- --port=5000'],
+  ["script: 'npm', args: 'run site'", "'npm run site' --nodes 1 --port 5000"],
+  ["script: 'rails', args: 'server -p 5000'", "--as-is 'rails server -p $PORT' --nodes 1 --port 5000"],
+  ["script: 'app.js', env: { PORT: 3000 }, env_production: { PORT: 5000 }", 'app.js --nodes 1 --port 5000'],
+  ["script: 'app.js', env_test: { PORT: 3000 }, env: { PORT: 5000 }", 'app.js --nodes 1 --port 5000'],
+  ["script: 'app.js', port: 5000", 'app.js --nodes 1 --port 5000'],
+  ["script: 'app.js', args: '-p 4 --db-port 5432'", 'app.js --nodes 1 -- -p 4 --db-port 5432'],
+])('keeps the port of { %s }', (app, words) => {
+  writeFileSync(join(folder, 'package.json'), '{"scripts":{"site":"next start -p 5000"}}');
+  expect(start('pm2.config.js', `module.exports = { apps: [{ ${app} }] };`)).toContain(`  limpet start ${words}\n`);
+});
+
+test('takes the port of env_production in YAML, also after an empty line', () => {
+  const text =
+    'apps:\n  - script: app.js\n    env:\n      PORT: 3000\n    env_production:\n      A: 1\n\n      PORT: 5000\n';
+  expect(start('process.yml', text)).toContain('  limpet start app.js --nodes 1 --port 5000\n');
+});
+
 test('takes no expression for a value', () => {
   const text = "module.exports = { apps: [{ script, instances: cpus, watch: '.', env: { PORT: port } }] };";
   expect(start('ecosystem.config.js', text)).toContain(

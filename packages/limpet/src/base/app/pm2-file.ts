@@ -7,12 +7,16 @@ import { readFileSync } from 'node:fs';
 import { basename, dirname, extname, relative, resolve } from 'node:path';
 import { attempt } from '@limpet/core';
 import { formatCommand } from '../line/shell-line.ts';
-import { interpreters, isFile } from './app-file.ts';
+import { interpreters, isFile, readManifest } from './app-file.ts';
 
 /** The endings by which pm2 tells its own files from apps, and the usual names. */
 const namePattern = /\.(?:json5?|ya?ml|config\.[cm]?js)$|^(?:ecosystem|pm2)\b.*\.[cm]?js$/i;
 const gapPattern = /^<\w+>$/;
 const quoted = String.raw`"([^"\\\n]*)"|'([^'\\\n]*)'|\x60([^\x60\\$\n]*)\x60`;
+/** YAML's spellings of null. A value may also stand on the next line, indented and without a key. */
+const emptyYamlPattern = /^(?:~|null)[ \t]*(?:#.*)?(?:\r?\n|$)|^(?:#.*)?\s*(?:$|\n *\w+ *:(?:\s|$))/i;
+/** As in `next start -p 5000`. */
+const portFlagPattern = /(?<=(?:^|\s)(?:-p\s*|--port[\s=]+))\d{2,5}(?=\s|$)/;
 /** pm2 ends its apps with SIGINT. */
 const killSignal = ['--kill-signal', 'SIGINT'];
 
@@ -62,26 +66,54 @@ class Pm2App {
     if (text === undefined) return undefined;
     const list = this.#readList(text);
     if (list !== undefined) return formatCommand(list) || undefined;
+    if (this.#isYaml ? emptyYamlPattern.test(text) : /^(?:null|undefined)\b\s*[,}]/.test(text)) return undefined;
     if (key === 'cwd' && /^__dirname\s*[,}]/.test(text))
       return relative(this.#folder, dirname(this.#file)) || undefined;
     return this.#readScalar(text) ?? `<${key}>`;
   }
 
+  /** YAML has several spellings for a switch. Undefined if the file computes the value. */
+  #isOn(key: string, byDefault: boolean): boolean | undefined {
+    const value = this.read(key);
+    if (gapPattern.test(value ?? '')) return undefined;
+    return value === undefined ? byDefault : !/^(?:false|no|off|0)$/i.test(value);
+  }
+
+  /** The texts of `env`, `env_production` and so on, by these names. */
+  get #variableBlocks(): ReadonlyMap<string, string> {
+    const blocks = this.#isYaml
+      ? this.#text.matchAll(/^( *)(env\w*):(.*(?:(?:\r?\n[ \t]*)*\r?\n\1 +\S.*)*)/gm)
+      : this.#text.matchAll(/(\b)(env(?:_\w+)?)["']?\s*:\s*(\{(?:\$\{[^}]*\}|[^}])*|[^,}\n]+)/g);
+    return new Map(blocks.map(([, , name = '', block = '']) => [name, block]));
+  }
+
+  /** A flag of the command or of its npm script overrides `PORT`, and on a server `env_production` overrides `env`. */
+  get port(): string | undefined {
+    const [, script] = /^(?:npm|pnpm|yarn) (?:run )?(\S+)/.exec(this.#command) ?? [];
+    const line = script === undefined ? '' : readManifest(this.#pathOf('.'))?.scripts?.[script];
+    const inBlock = (name: string): string | undefined =>
+      new Pm2App(this.#variableBlocks.get(name) ?? '', this.#file, this.#folder).read('PORT');
+    return (
+      portFlagPattern.exec(`${this.#command} ${line}`)?.[0] ??
+      inBlock('env_production') ??
+      inBlock('env') ??
+      this.read('PORT') ??
+      this.read('port')
+    );
+  }
+
   /** The entries of `env`, `env_production` and so on, each as it is written. */
   get variables(): readonly string[] {
-    const blocks = this.#isYaml
-      ? this.#text.matchAll(/^( *)env\w*:(.*(?:\r?\n\1 +\S.*)*)/gm)
-      : this.#text.matchAll(/(\b)env(?:_\w+)?["']?\s*:\s*(\{(?:\$\{[^}]*\}|[^}])*|[^,}\n]+)/g);
-    const entries = [...blocks].flatMap(
-      ([, , block = '']) => block.match(/(?:"[^"]*"|'[^']*'|`[^`]*`|[^,{}\n])+/g) ?? [],
+    const entries = [...this.#variableBlocks.values()].flatMap(
+      (block) => block.match(/(?:"[^"]*"|'[^']*'|`[^`]*`|[^,{}\n])+/g) ?? [],
     );
     return entries.map((entry) => entry.trim()).filter((entry) => !/^(?:$|\/\/|["']?PORT\b)/.test(entry));
   }
 
   /** With `autorestart`, `cron_restart` only restarts an app that runs all the time. A sixth field, for the seconds, comes first. */
   get schedule(): string | undefined {
-    if (this.read('autorestart') !== 'false') return undefined;
-    return this.read('cron_restart')?.replace(/^\d+\s+(?=(?:\S+\s+){4}\S+$)/, '');
+    if (this.#isOn('autorestart', true) !== false) return undefined;
+    return (this.read('cron_restart') ?? this.read('cron'))?.replace(/^\d+\s+(?=(?:\S+\s+){4}\S+$)/, '');
   }
 
   get #script(): string {
@@ -91,7 +123,7 @@ class Pm2App {
 
   /** Undefined if the script is a program, or a whole command with blanks. */
   get #interpreter(): string | undefined {
-    const [named, ending] = [this.read('interpreter'), extname(this.#script)];
+    const [named, ending] = [this.read('interpreter') ?? this.read('exec_interpreter'), extname(this.#script)];
     if (named === 'none' || /\s/.test(this.#script)) return undefined;
     if (named !== undefined) return named.replace(/^node@.*/, 'node');
     if (this.#hasNodeEnding || this.#script === '<file>') return 'node';
@@ -158,9 +190,12 @@ class Pm2App {
     const name = this.read('name') ?? this.#script;
     const many = `${name} has instances, but a job is one process. For more, give its line several times, each with a name: 'a: …', 'b: …'.`;
     const once = `${name} has autorestart: false, but a job without a schedule is always started again. To run it once, use limpet run.`;
+    const computed = `The file computes autorestart for ${name}. If it is false, begin that job with the schedule of cron_restart.`;
+    const restarts = this.#isOn('autorestart', true);
     return [
       ...((this.read('instances') ?? '1') === '1' ? [] : [many]),
-      ...(this.read('autorestart') === 'false' && this.schedule === undefined ? [once] : []),
+      ...(restarts === false && this.schedule === undefined ? [once] : []),
+      ...(restarts === undefined ? [computed] : []),
     ];
   }
 
@@ -176,19 +211,24 @@ class Pm2App {
     const readTime = (key: string) => this.read(key)?.replace(/^\d+$/, '$&ms');
     const values = {
       '--nodes': /^(?:max|0|-\d+)$/.test(instances) ? 'auto' : instances,
-      '--port': this.read('PORT'),
+      '--port': this.port,
       '--max-memory': this.read('max_memory_restart'),
       '--ready-timeout': readTime('listen_timeout'),
       '--kill-timeout': readTime('kill_timeout'),
       '--node-args': isAsIs ? undefined : this.#nodeArgs,
     };
     const words = Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
-    if (!isAsIs && this.read('wait_ready') === 'true') words.push('--wait-ready');
-    if (!isAsIs && (this.read('watch') ?? 'false') !== 'false') words.push('--watch');
+    for (const [key, flag] of isAsIs ? [] : Object.entries({ wait_ready: '--wait-ready', watch: '--watch' })) {
+      const isOn = this.#isOn(key, false);
+      if (isOn !== false) words.push(isOn ? flag : `<${key}>`);
+    }
     if (jobFlags.length > 0) words.push(...jobFlags, ...killSignal);
     // With a program such as npm as the script, the arguments are part of the command.
     const isCommand = isAsIs || /\s/.test(script) || (/^[\w-]+$/.test(script) && !isFile(this.#pathOf(script)));
-    const app = [...(isAsIs ? ['--as-is'] : []), isCommand ? this.#command : script];
+    // Limpet takes over the site's port, so a command that runs as it is needs another.
+    const app = isAsIs
+      ? ['--as-is', this.#command.replace(portFlagPattern, '$$PORT')]
+      : [isCommand ? this.#command : script];
     const rest = args === undefined || isCommand ? '' : ` -- ${args}`;
     return `${cwd === undefined ? '' : `${formatWords(['cd', cwd])} && `}limpet start ${formatWords([...app, ...words])}${rest}`;
   }
@@ -206,7 +246,7 @@ export function explainPm2File(file: string, folder: string): string | null {
     .map(appOf)
     .filter((app) => app.read('script') !== undefined);
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
-  const isOnlySite = apps.length === 1 && /\bPORT\b/.test(text);
+  const isOnlySite = apps.length === 1 && (/\bPORT\b/.test(text) || apps[0]?.port !== undefined);
   const scheduled = isOnlySite ? [] : apps.filter((app) => app.schedule !== undefined);
   const lasting = apps.filter((app) => !scheduled.includes(app));
   const first = lasting[0] ?? appOf(apps.length === 0 ? text : '');
