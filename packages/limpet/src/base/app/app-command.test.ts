@@ -226,10 +226,19 @@ describe('a command with --as-is', () => {
   test.each([
     [['gunicorn -b 127.0.0.1:$PORT shop.wsgi'], [], 'gunicorn -b 127.0.0.1:$PORT shop.wsgi'],
     [['npm', 'start'], [], 'npm start'],
+    [['npm', 'run', 'serve'], ['--read-only'], 'npm run serve -- --read-only'],
     [['./run $PORT'], ['a b', '$HOME'], "./run $PORT 'a b' '$HOME'"],
     [[], ['java', '-jar', 'my shop.jar'], "java -jar 'my shop.jar'"],
   ])('is the line for the shell, for %j -- %j', (words, rest, command) => {
     expect(take(words, rest)).toMatchObject({ command, file: folder, cwd: folder });
+  });
+
+  test("has the user's -- in the advice for a loaded app only where npm needs it", () => {
+    write('package.json', '{"scripts":{"serve":"node app.js"}}');
+    const lineOf = (words: readonly string[]) =>
+      resolveApp({ words, rest: ['-v'], folder, environment: {} }, { port: 8080, nodeArgs: [] }).line;
+    expect(lineOf(['npm', 'run', 'serve'])).toBe('npm run serve -- -v');
+    expect(lineOf(['node', 'app.js'])).toBe('node app.js -v');
   });
 
   test('is refused if it is empty', () => {

@@ -104,7 +104,9 @@ class CommandResolver {
   constructor(written: WrittenApp, settings: AppSettings) {
     this.#written = written;
     this.#settings = settings;
-    this.#whole = formatLine(written);
+    const { words, rest } = written;
+    // The `--` of a loaded app only separates its arguments from Limpet's flags, but npm needs it too.
+    this.#whole = words.length > 1 && words[0] !== 'npm' ? formatCommand([...words, ...rest]) : formatLine(written);
   }
 
   /** A file comes before a command of the same name, unless arguments follow. */

@@ -8,10 +8,14 @@ interface TypedWords {
   readonly rest: readonly string[];
 }
 
+/** A `--` after a command's own arguments belongs to the command: `npm run cleanup -- --dry-run` is no dry run without it. */
+export const commandWords = ({ words, rest }: TypedWords): readonly string[] =>
+  words.length > 1 && rest.length > 0 ? [...words, '--', ...rest] : [...words, ...rest];
+
 /** The line for the shell. A single word is that line, and further words are its arguments, each as it was typed. */
 export function formatLine({ words, rest }: TypedWords): string {
   const [first, second] = words;
-  if (first === undefined || second !== undefined) return formatCommand([...words, ...rest]);
+  if (first === undefined || second !== undefined) return formatCommand(commandWords({ words, rest }));
   return [first, ...rest.map(shellWord)].join(' ');
 }
 
