@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -17,6 +17,11 @@ const read = async (name: string, text: string | Buffer) => {
   rmSync(join(folder, name));
   return file?.values;
 };
+
+test.runIf(process.getuid?.() === 0)("refuses as root a file in another user's folder", async () => {
+  chownSync(folder, 4_242, 0);
+  await expect(read('limpet.config.json', '{}')).rejects.toThrow('so root does not trust it');
+});
 
 test('keeps YAML words as strings, and reads an empty file or only comments as no options', async () => {
   const text = '# mine\nproxyProtocol: on\nhealthCheck: off\nnodes: 2\nidle: 1h # long\n';

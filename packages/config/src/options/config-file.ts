@@ -2,11 +2,11 @@ import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
+import { describeUntrusted, findUntrusted } from '@limpet/transport';
 import { findLine, show } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
 import { parseYaml } from '../parsing/yaml-text.ts';
 import { notUtf8, readText, textBytesMax, undecoded } from './text-files.ts';
-import { describeUntrusted, findUntrusted } from './trusted-path.ts';
 
 export interface ConfigFile {
   readonly path: string;

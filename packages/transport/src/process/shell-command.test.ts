@@ -1,9 +1,22 @@
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { platform } from './platform.ts';
 import { ProcessGroup } from './process-group.ts';
 import { createMark, ShellCommand, type ShellOptions } from './shell-command.ts';
@@ -91,6 +104,52 @@ describe('a shell command', () => {
     expect(new ProcessGroup(null, `${mark}/1`).pids).toEqual([pids[0]]);
     expect(new ProcessGroup(null, mark).pids.toSorted()).toEqual(pids.toSorted());
     expect(new ProcessGroup(null, mark, [`${mark}/1`]).pids).toEqual([pids[1]]);
+  });
+});
+
+describe.runIf(process.getuid?.() === 0)("a shell command of root's", () => {
+  const other = 4_242;
+  const bin = 'node_modules/.bin';
+
+  /** Runs the line in a folder whose packages have their own `uname`, after `change`. Returns all output. */
+  async function runAfter(change: (at: (path: string) => string) => void, line = 'uname', from = '.'): Promise<string> {
+    const top = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-command-')));
+    onTestFinished(() => rmSync(top, { recursive: true }));
+    const at = (path: string): string => join(top, path);
+    for (const folder of [bin, 'node_modules/tool', 'below']) mkdirSync(at(folder), { recursive: true, mode: 0o755 });
+    writeFileSync(at('node_modules/tool/cli'), '#!/bin/sh\necho "of the package"', { mode: 0o755 });
+    symlinkSync('../tool/cli', at(`${bin}/uname`));
+    change(at);
+    const log = openSync(at('log'), 'w');
+    // As npx sets it.
+    const env = { PATH: `${at(bin)}:/usr/bin:/bin` };
+    await new ShellCommand(line, { cwd: at(from), env, stdio: ['ignore', log, log] }).exited;
+    closeSync(log);
+    return readFileSync(at('log'), 'utf8').replaceAll(top, '');
+  }
+
+  test.each(['.', 'node_modules', bin, 'node_modules/tool', 'node_modules/tool/cli'])(
+    'gets no commands of packages if another user owns or can write %s, and says so',
+    async (path) => {
+      const refusal = /^limpet: root does not use \/node_modules\/\.bin\/uname, because .*\n\w+\n$/;
+      expect(await runAfter((at) => chownSync(at(path), other, 0))).toMatch(refusal);
+      expect(await runAfter((at) => chmodSync(at(path), 0o777), 'uname', 'below')).toMatch(refusal);
+    },
+  );
+
+  test("gets the commands that only root can change, also from another user's folder below them", async () => {
+    expect(await runAfter((at) => chownSync(at('below'), other, 0), 'uname', 'below')).toBe('of the package\n');
+    expect(await runAfter((at) => chmodSync(at('node_modules/tool/cli'), 0o775))).toBe('of the package\n');
+  });
+
+  test('runs the file whose path it names, without a warning', async () => {
+    expect(await runAfter((at) => chownSync(at(bin), other, 0), `${bin}/uname`)).toBe('of the package\n');
+  });
+
+  test("differs from another user's, which gets all commands", async () => {
+    const getuid = vi.spyOn(process, 'getuid').mockReturnValue(other + 1);
+    onTestFinished(() => getuid.mockRestore());
+    expect(await runAfter((at) => chownSync(at(bin), other, 0))).toBe('of the package\n');
   });
 });
 

@@ -3,7 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
+import { printable } from '@limpet/core';
 import { groupMarkName, ProcessGroup } from './process-group.ts';
+import { describeUntrusted, findUntrustedCommand } from './trusted-path.ts';
+import { writeLog } from './write-log.ts';
 
 export interface ShellOptions extends Pick<SpawnOptions, 'stdio' | 'uid' | 'gid'> {
   readonly cwd: string;
@@ -36,8 +39,10 @@ export class ShellCommand extends ProcessGroup {
   /** Starts the line. Node throws some errors of a start, such as variables that are too large. */
   constructor(line: string, { mark = createMark(), detached = true, through = [], env, ...options }: ShellOptions) {
     const [file = '', ...words] = [...through, '/bin/sh', '-c', line];
-    // The programs of the app's packages come first, as in a script of npm.
-    const PATH = [...findBinFolders(resolve(options.cwd)), env.PATH ?? '/usr/local/bin:/usr/bin:/bin'].join(delimiter);
+    const { PATH, warnings } = planPath(line, resolve(options.cwd), env.PATH);
+    const stderr = Array.isArray(options.stdio) ? options.stdio[2] : options.stdio;
+    if (stderr === 'inherit' || typeof stderr === 'number')
+      writeLog(stderr === 'inherit' ? 2 : stderr, warnings.join(''));
     // Python holds back what it prints to a file, and loses that at a signal.
     const all = { ...env, PYTHONUNBUFFERED: env.PYTHONUNBUFFERED ?? '1', PATH, [groupMarkName]: mark };
     const shell = spawn(file, words, { ...options, detached, env: all });
@@ -47,6 +52,31 @@ export class ShellCommand extends ProcessGroup {
       shell.on('error', fail).once('exit', (code, signal) => done(exitOf(code, signal))),
     );
   }
+}
+
+const defaultPath = '/usr/local/bin:/usr/bin:/bin';
+const binFolderPattern = /(?:^|\/)node_modules\/\.bin\/*$/;
+
+/**
+ * The commands of the app's packages come first, as in an npm script. Root gets no such folder in which another user could put a `curl`, not
+ * even one that npx has added to its PATH. There is a warning for each of those that has a command which the line names.
+ */
+function planPath(line: string, cwd: string, inherited = defaultPath): { PATH: string; warnings: readonly string[] } {
+  const folders = new Set([...findBinFolders(cwd), ...inherited.split(delimiter)]);
+  const words = line.split(/[\s;&|()`'"]+/).filter((word) => /^\w[^/]*$/.test(word));
+  const warnings: string[] = [];
+  for (const folder of folders) {
+    const isChecked = process.getuid?.() === 0 && binFolderPattern.test(folder);
+    const untrusted = isChecked ? findUntrustedCommand(resolve(cwd, folder)) : null;
+    if (untrusted === null) continue;
+    folders.delete(folder);
+    const named = words.map((word) => resolve(cwd, folder, word)).find(existsSync);
+    if (named === undefined) continue;
+    const warning = `root does not use ${named}, because ${describeUntrusted(untrusted)}. If you trust that file, write its path in the command`;
+    warnings.push(`limpet: ${printable(warning)}\n`);
+  }
+  // An empty PATH would mean the working directory.
+  return { PATH: [...folders].join(delimiter) || defaultPath, warnings };
 }
 
 function findBinFolders(folder: string): readonly string[] {

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { lstatSync, readlinkSync, type Stats } from 'node:fs';
+import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { dirname, isAbsolute, join, sep } from 'node:path';
+import { attempt } from '@limpet/core';
 
 /** A file, folder or link that somebody besides root can change. */
 export interface Untrusted {
@@ -15,19 +16,35 @@ const linksMax = 40;
 const outputOf = (program: string, ...args: string[]): string =>
   spawnSync(program, args, { env: { PATH: '/usr/bin:/bin' }, encoding: 'utf8' }).stdout ?? '';
 
-function canOthersWrite(path: string, { mode, gid }: Stats): boolean {
-  if ((mode & 0o022) === 0) return false;
-  if ((mode & 0o002) !== 0 || gid !== 0) return true;
-  // Root's own group lets nobody in, unless it has members. With an access list, which ls marks with +, the bits are not the group's.
-  return /^.{10}\+/.test(outputOf('ls', '-ld', path)) || /:(?!root$)[^:\n]+$/m.test(outputOf('getent', 'group', '0'));
-}
+/**
+ * Whether the group bits of these files, whose group is root's, let in another user. That group has nobody else, unless it has members. With
+ * an access list, which ls marks with +, the bits are not the group's.
+ */
+const letsOthersIn = (...paths: readonly string[]): boolean =>
+  /^\S{10}\+/m.test(outputOf('ls', '-ld', ...paths)) || /:(?!root$)[^:\n]+$/m.test(outputOf('getent', 'group', '0'));
 
 /**
  * Decides whether root may use an absolute path, as sshd's StrictModes does: the file and every folder above it must belong to root, and
  * nobody else may write them. The same holds for each link on the way, and for its target. Returns the first that fails, or null. Of a
  * missing path, the folders that exist count.
  */
-export function findUntrusted(path: string): Untrusted | null {
+export const findUntrusted = (path: string): Untrusted | null => search(path, letsOthersIn);
+
+/** The same for a folder of commands, and for each command in it. */
+export function findUntrustedCommand(folder: string): Untrusted | null {
+  // `letsOthersIn` starts programs, so it is called once for all files.
+  const ofRootsGroup = new Set<string>();
+  const defer = (path: string): boolean => !ofRootsGroup.add(path);
+  const untrusted = findUntrusted(folder);
+  if (untrusted !== null) return untrusted;
+  for (const name of attempt(() => readdirSync(folder), [])) {
+    const found = search(join(folder, name), defer);
+    if (found !== null) return found;
+  }
+  return ofRootsGroup.size > 0 && letsOthersIn(...ofRootsGroup) ? { path: folder, uid: 0 } : null;
+}
+
+function search(path: string, isOpenToRootsGroup: (path: string) => boolean): Untrusted | null {
   const names = ['.', ...path.split(sep)];
   let [folder, links]: [string, number] = [sep, 0];
   let isSticky = false;
@@ -45,7 +62,8 @@ export function findUntrusted(path: string): Untrusted | null {
       folder = isAbsolute(target) ? sep : dirname(entry);
       continue;
     }
-    const isOpen = canOthersWrite(entry, stat);
+    const isOpen =
+      (stat.mode & 0o002) !== 0 || ((stat.mode & 0o020) !== 0 && (stat.gid !== 0 || isOpenToRootsGroup(entry)));
     isSticky = isOpen && stat.isDirectory() && (stat.mode & 0o1000) !== 0;
     if (isOpen && !isSticky) return { path: entry, uid: 0 };
     folder = entry;

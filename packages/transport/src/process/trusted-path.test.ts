@@ -12,7 +12,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readConfigFile } from './config-file.ts';
 import { findUntrusted } from './trusted-path.ts';
 
 const uid = process.getuid?.();
@@ -28,7 +27,7 @@ test("trusts root's files, also a missing one in root's folder, but no free name
   expect(findUntrusted(join('/tmp', 'limpet-missing'))).toEqual({ path: realpathSync('/tmp'), uid: 0 });
 });
 
-test('names the first place on the way that another user can change', async () => {
+test('names the first place on the way that another user can change', () => {
   const folder = makeFolder();
   // Only root can make files of root's.
   if (uid !== 0) return expect(findUntrusted(join(folder, 'a'))?.uid).toBe(uid);
@@ -49,5 +48,4 @@ test('names the first place on the way that another user can change', async () =
   expect(['open', 'group', 'other', 'through', 'loop'].map(first)).toEqual(['open', 'group', 'other', 'other', 'loop']);
   linkSync(at('sticky/limpet.config.json'), at('second'));
   expect(first('sticky')).toBe('sticky');
-  await expect(readConfigFile(null, at('other'))).rejects.toThrow('so root does not trust it');
 });
