@@ -68,7 +68,7 @@ export async function runAsUser(
   // The link passes through this process, so that the test ends if either process is killed.
   if (testRunner) pipeline(testRunner, child.stdio[3] as Duplex, testRunner, () => {});
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGWINCH'] as const)
-    process.on(signal, () => child.kill(signal));
+    if (signal !== 'SIGHUP' || !isOffTerminal) process.on(signal, () => child.kill(signal));
   const [code] = await once(child, 'exit').catch((error: Error) => {
     throw serviceError(
       service === undefined

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readRunLine } from './run.ts';
+import { readRunLine, refuseAppFile } from './run.ts';
 
 test('limpet run takes one word as a line of the shell, and several as they are', () => {
   expect(readRunLine({ words: ['node a.js | tee $HOME/a.js'], rest: [] })).toBe('node a.js | tee $HOME/a.js');
@@ -9,6 +9,11 @@ test('limpet run takes one word as a line of the shell, and several as they are'
 test.each([
   [['app.js'], "did you mean limpet start app.js? To run that file once, use limpet run 'node app.js'"],
   [['./src/app.ts', 'now'], 'did you mean limpet start ./src/app.ts?'],
+])('limpet run %j is taken for limpet start', (words, hint) => {
+  expect(() => refuseAppFile({ words, rest: [] }, import.meta.dirname)).toThrow(hint);
+});
+
+test.each([
   [['.'], 'use limpet start'],
   [[' '], 'needs a command'],
   [[], 'needs a command'],

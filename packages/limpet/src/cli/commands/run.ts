@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { LimpetError, shellWord } from '@limpet/core';
 import type { QueryResult } from '@limpet/supervisor';
 import { createMark, groupMarkName, ShellCommand } from '@limpet/transport';
@@ -5,7 +6,7 @@ import { scriptEndingPattern } from '../../base/line/arguments.ts';
 import { clientCommand, findRunDir, flag, type Invocation, usageError } from '../../base/line/command.ts';
 import { formatCommand } from '../../base/line/shell-line.ts';
 import { isInside } from '../../service/app-files.ts';
-import { realOf } from '../../service/changes.ts';
+import { realOf, statOf } from '../../service/changes.ts';
 import {
   readServices,
   type Service,
@@ -37,11 +38,17 @@ export const run = clientCommand({
   ],
   async run(call) {
     const line = readRunLine(call);
+    const isOnTerminal = hasTerminal();
+    // Under nohup, the shell still sends SIGHUP when its terminal closes, and Node has undone the ignoring of that signal.
+    if (!isOnTerminal) process.on('SIGHUP', () => {});
     call.screen.progress(null);
     const caller = { ...call.environment };
     const [release = null] = call.flags.get('--release') ?? [];
-    const { cwd, env } = await findLaunch(call, release);
-    const isOnTerminal = hasTerminal();
+    const { cwd, env } = await findLaunch(call, release).catch((error: unknown) => {
+      refuseAppFile(call, call.folder);
+      throw error;
+    });
+    refuseAppFile(call, cwd);
     const command = new ShellCommand(line, {
       // A cluster that a person has started may work outside the releases.
       cwd: release === null || isInside(cwd, release) ? cwd : release,
@@ -58,7 +65,7 @@ export const run = clientCommand({
     for (const signal of ['SIGINT', 'SIGQUIT'] as const)
       process.on(signal, () => isOnTerminal || command.signal(signal));
     let ending: Promise<unknown> | undefined;
-    for (const signal of ['SIGTERM', 'SIGHUP'] as const)
+    for (const signal of isOnTerminal ? (['SIGTERM', 'SIGHUP'] as const) : (['SIGTERM'] as const))
       process.on(signal, () => {
         ending ??= command.end(signal, Number.POSITIVE_INFINITY);
       });
@@ -70,17 +77,23 @@ export const run = clientCommand({
   },
 });
 
-/** Throws LIMPET_USAGE, also for what is `run` in other tools and `start` here. */
+/** Throws LIMPET_USAGE. */
 export function readRunLine({ words, rest }: Pick<Invocation, 'words' | 'rest'>): string {
   const all = [...words, ...rest];
   const [first = ''] = all;
   if (first.trim() === '' || (all.length === 1 && first === '.'))
     throw usageError("limpet run needs a command, as in limpet run 'node seed.js'. To serve an app, use limpet start");
-  if (!/\s/.test(first) && scriptEndingPattern.test(first))
-    throw usageError(
-      `did you mean limpet start ${shellWord(first)}? To run that file once, use limpet run ${shellWord(`node ${shellWord(first)}`)}`,
-    );
   return all.length === 1 ? first : formatCommand(all);
+}
+
+/** Throws LIMPET_USAGE for what is `run` in other tools and `start` here: a script that the shell cannot execute in `folder`. */
+export function refuseAppFile({ words, rest }: Pick<Invocation, 'words' | 'rest'>, folder: string): void {
+  const [first = ''] = [...words, ...rest];
+  if (/\s/.test(first) || !scriptEndingPattern.test(first)) return;
+  if (first.includes('/') && ((statOf(realOf(resolve(folder, first)) ?? '')?.mode ?? 0) & 0o111) !== 0) return;
+  throw usageError(
+    `did you mean limpet start ${shellWord(first)}? To run that file once, use limpet run ${shellWord(`node ${shellWord(first)}`)}`,
+  );
 }
 
 async function findLaunch(call: Invocation, release: string | null): Promise<Launch> {

@@ -34,21 +34,24 @@ export function readMigration({ flags }: Pick<Invocation, 'flags'>): string | un
   return line;
 }
 
-/** Says so if processes of the last migration live, and returns them all. */
-export function reportMigration(site: PushSite, say: Say): ProcessGroup {
+/** The processes of the last migration, unless its command has exited. */
+function findMigration(site: PushSite): readonly number[] {
   const mark = attempt(() => readFileSync(markFileOf(site), 'utf8'), '');
-  const group = new ProcessGroup(null, mark || undefined);
-  const { pids } = group;
+  return new ProcessGroup(null, mark || undefined).pids;
+}
+
+/** Says so if the last migration still runs. */
+export function reportMigration(site: PushSite, say: Say): void {
+  const pids = findMigration(site);
   if (pids.length > 0)
     say(
       `The migration of an earlier push still runs, and this push waits for it. Its output is in ${logOf(site)}. To end it, run on the server: kill ${pids.join(' ')}`,
     );
-  return group;
 }
 
 export async function waitForMigration(site: PushSite, say: Say): Promise<void> {
-  const group = reportMigration(site, say);
-  while (group.pids.length > 0) await sleep(pollMs);
+  reportMigration(site, say);
+  while (findMigration(site).length > 0) await sleep(pollMs);
 }
 
 /** Runs the line as `limpet run` does, but in the new release. Returns whether it has succeeded. */
@@ -65,7 +68,9 @@ export async function migrate(site: PushSite, release: string, line: string, say
   const log = openSync(logOf(site), 'a+', 0o600);
   say(`Migrating with: ${line}`);
   const { file, env } = site.limpetIn(release);
-  const command = new ShellCommand(`exec ${formatCommand([file, 'run', '--release', release, '--', line])}`, {
+  // What the command leaves behind, such as the daemon of Nx, is no migration. The hook may be gone by then, so the shell clears the mark.
+  const script = `${formatCommand(['/bin/sh', '-c', line])}; code=$?; true >${formatCommand([markFileOf(site)])}; exit $code`;
+  const command = new ShellCommand(`exec ${formatCommand([file, 'run', '--release', release, '--', script])}`, {
     cwd: release,
     env: { ...site.variablesIn(release), ...env },
     mark,
