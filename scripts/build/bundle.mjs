@@ -2,10 +2,12 @@
 // declarations. It writes only changed files, and each atomically, because a cluster may be starting from them.
 // `--without-maps` omits the references to source maps, which the package does not include.
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
+import { bundledPackages } from './bundled-packages.mjs';
 import { writeDeclarations } from './write-declarations.mjs';
 
 const { values } = parseArgs({ options: { 'without-maps': { type: 'boolean', default: false } } });
@@ -31,16 +33,22 @@ const imported = Object.values(exports)
   .map((entry) => basename(entry.default, '.js'));
 const modules = { ...Object.fromEntries(imported.map((name) => [name, `limpet/dist/library/${name}.js`])), ...started };
 
-/**
- * Dependencies are not bundled, so that an app with the same ones shares them. `cookie` is, because it is an ES module that apps load with
- * Limpet, and Jest turns only Limpet's own folder into CommonJS (docs/sessions.md).
- */
+/** Dependencies stay outside the bundle, so that users can update them. bundled-packages.mjs has the exceptions. */
 const registry = {
   name: 'registry',
   setup(context) {
-    context.onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
-      kind === 'entry-point' || path.startsWith('@limpet/') || path === 'cookie' ? null : { path, external: true },
-    );
+    context.onResolve({ filter: /^[^./]/ }, ({ path, kind, importer }) => {
+      // A bundled CommonJS package finds no `require` in an ES module.
+      if (isBuiltin(path)) return kind === 'require-call' ? { path, namespace: 'required' } : { path, external: true };
+      const isBundled =
+        path.startsWith('@limpet/') ||
+        bundledPackages.includes(path) ||
+        importer.startsWith(join(root, 'node_modules'));
+      return kind === 'entry-point' || isBundled ? null : { path, external: true };
+    });
+    context.onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule('${path}');`,
+    }));
   },
 };
 

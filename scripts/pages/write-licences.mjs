@@ -1,23 +1,28 @@
 // Writes packages/limpet/LICENCES.md from package-lock.json; test/repository/licences-page.test.ts compares.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { bundledPackages } from '../build/bundled-packages.mjs';
 
 const fileOf = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
-/** The runtime dependencies of limpet, including indirect ones, with their licences. `packages` comes from the lock file. */
-export function dependenciesOf(packages) {
+/** The runtime dependencies of limpet, or the packages `names`, with all that these need. `packages` comes from the lock file. */
+export function dependenciesOf(packages, names = undefined) {
   const found = new Map();
-  const visit = (folder) => {
-    for (const name of Object.keys(packages[folder].dependencies ?? {})) {
+  const visit = (folder, needed = Object.keys(packages[folder].dependencies ?? {})) => {
+    for (const name of needed) {
       const place = find(packages, folder, name);
       if (packages[place].link) visit(packages[place].resolved);
       else if (!found.has(place)) {
-        found.set(place, { name: packages[place].name ?? name, licence: packages[place].license ?? 'none stated' });
+        found.set(place, {
+          name: packages[place].name ?? name,
+          place,
+          licence: packages[place].license ?? 'none stated',
+        });
         visit(place);
       }
     }
   };
-  visit('packages/limpet');
+  visit('packages/limpet', names);
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -31,6 +36,12 @@ function find(packages, folder, name) {
 }
 
 export const readLock = () => JSON.parse(readFileSync(fileOf('package-lock.json'), 'utf8')).packages;
+
+function licenceOf({ name, place }) {
+  const file = readdirSync(fileOf(place)).find((one) => /^licen[cs]e/i.test(one));
+  const text = readFileSync(fileOf(`${place}/${file}`), 'utf8').replace(/[ \r]+$/gm, '');
+  return `### [${name}](https://www.npmjs.com/package/${name})\n\n\`\`\`text\n${text.trim()}\n\`\`\``;
+}
 
 export function licencesPage(packages) {
   const rows = dependenciesOf(packages).map(
@@ -48,11 +59,11 @@ ${rows.join('\n')}
 What the dashboard is built from, Preact and a typeface (OFL-1.1) among it, has its licences beside it in the package, in
 \`node_modules/limpet/packages/dashboard/dist/\`.
 
-Limpet's own files contain [cookie](https://www.npmjs.com/package/cookie), under this licence:
+## Bundled packages
 
-\`\`\`text
-${readFileSync(fileOf('node_modules/cookie/LICENSE'), 'utf8').trim()}
-\`\`\`
+Limpet's own files contain code from these packages.
+
+${dependenciesOf(packages, bundledPackages).map(licenceOf).join('\n\n')}
 `;
 }
 

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
+// @ts-expect-error: a script without types
+import { dependenciesOf, readLock } from '../../scripts/pages/write-licences.mjs';
 import { repositoryRoot } from './tree.ts';
 
 interface Manifest {
@@ -35,6 +37,13 @@ describe('the manifest of the package', () => {
 
   test('accepts every version of its peers, because npm refuses an install even for an optional one', () => {
     expect(new Set(Object.values(published.peerDependencies ?? {}))).toEqual(new Set(['*']));
+  });
+
+  test("has no dependency whose command could replace one in an app's node_modules/.bin", () => {
+    const packages = readLock();
+    const places: readonly string[] = dependenciesOf(packages).map(({ place }: { place: string }) => place);
+    expect(places).toContain('node_modules/undici');
+    expect(places.filter((place) => packages[place].bin !== undefined)).toEqual([]);
   });
 
   test('has the dependencies of the workspaces, in the same versions', () => {

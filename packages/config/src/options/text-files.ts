@@ -1,7 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { LimpetError } from '@limpet/core';
-import type * as dotenv from 'dotenv';
+import { parse } from 'dotenv';
 import { show } from '../parsing/fields.ts';
 import { kib, mib } from '../parsing/quantities.ts';
 
@@ -44,9 +43,7 @@ function decodeText(bytes: Uint8Array): string {
   return text.replace(/\r\n?/g, '\n');
 }
 
-/** Only `--env-file` needs the parser, so no other command loads it. */
 function parseVariables(text: string): Readonly<Record<string, string>> {
-  const { parse }: typeof dotenv = createRequire(import.meta.url)('dotenv');
   for (const [blanks] of text.matchAll(/\s{2,}/g))
     if (blanks.length > blankLinesMax && blanks.split(/[\n\u2028\u2029]/).length - 2 > blankLinesMax)
       throw new Error(`it has more than ${blankLinesMax} blank lines in a row: remove them`);

@@ -20,8 +20,8 @@ const causes: { readonly [Code in yaml.ErrorCode]?: string } = {
 
 /** Throws an error that lists the mistakes with their lines. `lengthMax` limits the text that the aliases stand for. */
 export async function parseYaml(text: string, lengthMax: number, depthMax: number): Promise<ParsedYaml> {
-  // The parser is loaded only when there is a YAML file.
-  const library = await import('yaml');
+  // The parser is loaded only when there is a YAML file. It is CommonJS, so in the bundle it has only a default export.
+  const { default: library } = await import('yaml');
   const { isAlias, isCollection, isMap, isNode, isPair, isScalar, isSeq, LineCounter, parseDocument } = library;
   const lines = new LineCounter();
   const options = {
@@ -112,7 +112,7 @@ export async function parseYaml(text: string, lengthMax: number, depthMax: numbe
  * The text up to the stray token after which no more mistakes would be listed, because the parser makes an error object for each. Throws if
  * the text is nested too deeply: the parser recurses, and the end of the stack can abort Node.
  */
-function untilGivenUp({ Lexer, Parser }: typeof yaml, text: string, depthMax: number): string {
+function untilGivenUp({ Lexer, Parser }: typeof yaml.default, text: string, depthMax: number): string {
   const parser = new Parser();
   let strays = 0;
   for (const lexeme of new Lexer().lex(text)) {
