@@ -286,6 +286,8 @@ test.each([
   };
   expect(await deploy('../two/app.cjs')).toBe('refused');
   await expectFirstWorker(cluster);
+  expect(await deploy('./app.cjs', '--cwd', '.')).toBe('done');
+  await site.next(...replaced('one', 'one'));
   expect(await deploy('./app.cjs')).toBe('done');
   await site.next(...replaced('one', 'one'));
   expect(await deploy('../two/app.cjs', '--cwd', '../two')).toBe('done');
