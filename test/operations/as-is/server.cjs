@@ -23,11 +23,10 @@ const server = createServer(respond);
 if (cluster.isPrimary) {
   process.stdin.on('end', () => process.exit(9)).resume();
   // It ends as its worker has, but not before that has saved.
-  const worker = cluster.fork();
-  worker.on('exit', (code, signal) => (signal === null ? process.exit(code) : process.kill(process.pid, signal)));
-  // SIGTERM comes to the primary alone, and SIGINT to both.
-  process.on('SIGTERM', () => worker.process.kill('SIGTERM'));
-  process.on('SIGINT', () => {});
+  cluster
+    .fork()
+    .on('exit', (code, signal) => (signal === null ? process.exit(code) : process.kill(process.pid, signal)));
+  for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => {});
 } else {
   note('started');
   process.stdout.write('the server says hello\n');

@@ -1,6 +1,6 @@
 import { parseJobLine } from '@limpet/config';
 import { unreachable } from '@limpet/core';
-import { createMark, type ProcessGroup, ShellCommand, writeLog } from '@limpet/transport';
+import { createMark, type EndOptions, type ProcessGroup, ShellCommand, withOneScan, writeLog } from '@limpet/transport';
 import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { Audience } from '../base/events.ts';
@@ -10,7 +10,7 @@ import { startTimeOf } from '../base/proc.ts';
 import { type JobCommand, type JobEffect, type JobEvent, JobMachine } from '../rules/job-machine.ts';
 import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
-import { backgroundOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
+import { backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import { type ExitStatus, formatExit, type ProcessWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
@@ -70,7 +70,9 @@ export class Jobs {
   /** Takes over what an earlier supervisor has left, and begins to follow the options. */
   open(isTakeover: boolean): void {
     this.#isOpened = true;
-    for (const job of this.#jobs) if (job.run !== null) this.#inherit(job, job.run);
+    withOneScan(() => {
+      for (const job of this.#jobs) if (job.run !== null) this.#inherit(job, job.run);
+    });
     const living = [...this.#runs.keys()].map(({ run }) => run);
     this.#step({ kind: 'open', isTakeover, hasProcesses: (run) => living.includes(run) });
   }
@@ -102,7 +104,9 @@ export class Jobs {
 
   #step(event: JobEvent): void {
     const now = { lines: this.#environment.options.job, nowMs: Date.now(), monotonicMs: performance.now() };
-    for (const effect of this.#machine.step(event, now)) this.#perform(effect);
+    withOneScan(() => {
+      for (const effect of this.#machine.step(event, now)) this.#perform(effect);
+    });
     // So that `limpet logs` knows a job before its first run, and an earlier run's background is heard.
     for (const job of this.#jobs) this.#outputOf(job);
     clearTimeout(this.#timer);
@@ -121,8 +125,10 @@ export class Jobs {
         });
         break;
       case 'end': {
-        const live = this.#runs.get(effect.job);
-        if (live !== undefined) live.ending = this.#end(effect.job.name, live.group, effect.signal, effect.wasAsked);
+        const { job, signal, wasAsked } = effect;
+        const live = this.#runs.get(job);
+        if (live !== undefined && job.run !== null)
+          live.ending = this.#end(job.name, live.group, signal, endOptionsOf(job.run, wasAsked));
         break;
       }
       case 'forget': {
@@ -201,7 +207,8 @@ export class Jobs {
       else watch.onDeath = resolve;
     });
     live.ended = death.then(async (status) => {
-      this.#step({ kind: 'exited', job, how: formatExit(status), hasRest: group.pids.length > 0 });
+      const hasRest = !(await group.untilEmpty(0));
+      this.#step({ kind: 'exited', job, how: formatExit(status), hasRest });
       await live.ending;
       if (watch) table.remove(pid);
       this.#runs.delete(job);
@@ -211,11 +218,11 @@ export class Jobs {
     return live.ended;
   }
 
-  async #end(name: string, group: ProcessGroup, given: NodeJS.Signals | null, wasAsked = false): Promise<void> {
+  async #end(name: string, group: ProcessGroup, given: NodeJS.Signals | null, how?: EndOptions): Promise<void> {
     const { options, warn } = this.#environment;
     const signal = given ?? options.killSignal;
     if (signal === 'SIGKILL') await group.kill();
-    else if (!(await group.end(signal, options.ownEndMs, wasAsked)))
+    else if (!(await group.end(signal, options.ownEndMs, how)))
       warn(
         `${name} was killed, because it had not ended ${options.ownEndMs / 1_000} s after ${signal} (--kill-timeout)`,
       );
@@ -250,15 +257,17 @@ export class Jobs {
 
   async kill(): Promise<void> {
     const ended = this.stop();
-    await Promise.all([ended, ...[this.#background, ...this.#runs.values()].map((live) => live?.group.kill())]);
+    const killed = withOneScan(() => [this.#background, ...this.#runs.values()].map((live) => live?.group.kill()));
+    await Promise.all([ended, ...killed]);
   }
 
   describe(audience: Audience): readonly JobStatus[] {
-    return this.#jobs.map((job) => ({
+    const describe = (job: JobRecord): JobStatus => ({
       ...this.#machine.describe(job, Date.now()),
       ...(audience === 'text' && { command: parseJobLine(job.line).command }),
       restarts: isScheduled(job) ? 0 : this.#environment.table.restartsOf(job.name),
       memoryBytes: this.#runs.get(job)?.group.measure().memoryBytes ?? 0,
-    }));
+    });
+    return withOneScan(() => this.#jobs.map(describe));
   }
 }

@@ -115,7 +115,10 @@ export class JobMachine {
     this.#effects = [];
     this.#apply(event);
     if (this.#isOpen) this.#advance();
-    return this.#effects;
+    // The file has all jobs, so one write is enough for a step that changes many.
+    const stores = this.#effects.filter((effect) => effect.kind === 'store');
+    const store = stores.find(({ isDurable }) => isDurable) ?? stores[0];
+    return [...this.#effects.filter(({ kind }) => kind !== 'store'), ...(store ? [store] : [])];
   }
 
   /** Call in the turn of the effect `start`, and store the result before the command may begin. */

@@ -1,5 +1,6 @@
+import { parseJobLine } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { createMark, ProcessGroup } from '@limpet/transport';
+import { createMark, type EndOptions, ProcessGroup, withOneScan } from '@limpet/transport';
 import { readJson, replaceFile } from '../base/files.ts';
 import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
@@ -41,6 +42,12 @@ function isRecord(value: unknown): value is JobRecord {
 export const groupOf = ({ pid, startTime, mark = createMark() }: JobRun): ProcessGroup =>
   new ProcessGroup([startTime, null].includes(startTimeOf(pid)) ? pid : null, mark);
 
+/** A job without a schedule may have a pool that finishes its task. A scheduled run is aborted. */
+export const endOptionsOf = ({ line }: JobRun, wasAsked: boolean): EndOptions => ({
+  isTopFirst: parseJobLine(line).schedule === null,
+  wasAsked,
+});
+
 /** What the runs that have ended have left in the background. */
 export const backgroundOf = ({ jobs, mark }: StoredJobs): ProcessGroup =>
   new ProcessGroup(
@@ -56,10 +63,18 @@ export const forgetRuns = (directory: RunDirectory): void =>
 /** The jobs that a dead supervisor has left running. */
 export function findOrphanedJobs(directory: RunDirectory) {
   const stored = readJobs(directory);
-  const runs = stored.jobs.flatMap(({ name, run }) => (run ? { ...run, name, group: groupOf(run) } : []));
-  const background = { name: "a job's background process", isStopping: false, group: backgroundOf(stored) };
-  return [...runs, background].flatMap(({ name, isStopping, group }) => {
-    const [pid] = group.pids;
-    return pid === undefined ? [] : { name, pid, isStopping, group };
-  });
+  const runs = stored.jobs.flatMap(({ name, run }) =>
+    run ? { name, group: groupOf(run), endOptions: endOptionsOf(run, run.isStopping) } : [],
+  );
+  const background = {
+    name: "a job's background process",
+    group: backgroundOf(stored),
+    endOptions: { isTopFirst: false },
+  };
+  return withOneScan(() =>
+    [...runs, background].flatMap((job) => {
+      const [pid] = job.group.pids;
+      return pid === undefined ? [] : { ...job, pid };
+    }),
+  );
 }

@@ -1,8 +1,8 @@
-import { spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { attempt, type ProcessUsage } from '@limpet/core';
 import { platform } from './platform.ts';
-import { allPids, isGone, readProcLink, readProcList, readProcStat, readProcVariable } from './proc.ts';
+import { readProcLink, readProcList } from './proc.ts';
+import { currentScan, nextScan, type ProcessScan } from './process-scan.ts';
 import { readOrNull } from './resources.ts';
 
 /** What the processes of a group use together. Memory that they share counts for each of them. */
@@ -14,10 +14,23 @@ interface GroupMember {
   readonly key: string;
   readonly parent: number;
   readonly group: number;
+  /** In clock ticks since boot; 0 without /proc. */
+  readonly startTicks: number;
   /** With that of the children which it has waited for. */
   readonly cpuMs: number;
   readonly memoryBytes: number;
   readonly commandLine: string;
+}
+
+export interface EndOptions {
+  /**
+   * Signals only the programs at the top, and a child once it has outlived its parent, so that a pool finishes its task. It does not suit
+   * work that is aborted, because a child would take the exit of its parent for the end of its input. It has no effect on SIGINT, which a
+   * shell ignores while it waits.
+   */
+  readonly isTopFirst?: boolean;
+  /** Another process has sent the signal already, and a second one makes many programs exit at once. */
+  readonly wasAsked?: boolean;
 }
 
 /** The variable by which the descendants of a command are known after they have left its group, as daemons do. */
@@ -77,7 +90,8 @@ export class ProcessGroup {
 
   /** Whether a process has its mark. Without a leader, only that shows that the id has not gone to another group. */
   get isMarked(): boolean {
-    return this.pids.some((pid) => this.#hasMark(pid));
+    const scan = currentScan();
+    return this.#read(scan).some(({ pid }) => this.#hasMark(scan, pid));
   }
 
   /** Sends the signal to every process. */
@@ -89,16 +103,13 @@ export class ProcessGroup {
     for (const { pid } of others) send(pid, signal);
   }
 
-  /**
-   * Sends the signal once to the programs at the top, through shells and runners. `untilEmpty` sends it to a child that has outlived its
-   * parent, so a pool finishes its task. SIGINT goes to all at once, as from a terminal, because a shell ignores it while it waits.
-   * `wasAsked`: another process has done this before, and a second signal makes many programs exit at once.
-   */
-  askToEnd(signal: NodeJS.Signals, wasAsked = false): void {
+  /** Sends the signal once to each process, except to a runner, to `tee`, and to what a process starts after its own signal. */
+  #askToEnd(signal: NodeJS.Signals, { isTopFirst = false, wasAsked = false }: EndOptions): void {
     if (this.#signal !== null) return;
     this.#signal = signal;
     const members = this.#read();
-    const due = signal === 'SIGINT' ? members : this.#findDue(members);
+    const due =
+      isTopFirst && signal !== 'SIGINT' ? this.#findDue(members) : members.filter((one) => !endsWithInput(one));
     if (wasAsked) for (const { key } of due) this.#signalled.add(key);
     else this.#ask(due, members);
   }
@@ -122,21 +133,30 @@ export class ProcessGroup {
       runnerPattern.test(commandLine) && members.some(({ parent }) => parent === pid);
     const fresh = due.filter((member) => !this.#signalled.has(member.key) && !endsWithChild(member));
     if (this.#signal === null) return false;
-    // A shell must not go on after its child's end, and the later programs of a pipeline must not take a cut input for whole.
-    for (const { pid, key } of [...fresh.filter(isWrapper), ...fresh.filter((one) => !isWrapper(one)).reverse()]) {
-      this.#signalled.add(key);
-      send(pid, this.#signal);
-    }
+    for (const { key } of fresh) this.#signalled.add(key);
+    for (const target of this.#findTargets(fresh, members)) send(target, this.#signal);
     return fresh.length > 0;
+  }
+
+  /** The arguments of `kill` for these members, in an order in which none sees another exit before it has the signal itself. */
+  #findTargets(due: readonly GroupMember[], members: readonly GroupMember[]): readonly number[] {
+    // A shell must not go on after its child has exited, and the later programs of a pipeline must not take a partial input for complete.
+    const ordered = due.toSorted(
+      (a, b) => Number(isWrapper(b)) - Number(isWrapper(a)) || b.startTicks - a.startTicks || b.pid - a.pid,
+    );
+    const id = this.#id;
+    // The kernel signals a whole group in one step.
+    const isWhole = id !== null && id !== process.pid && due.length === members.length;
+    return isWhole && due.every(({ group }) => group === id) ? [-id] : ordered.map(({ pid }) => pid);
   }
 
   /** Resolves with true when no process is left, or with false after `limitMs`. */
   async untilEmpty(limitMs: number): Promise<boolean> {
     const untilMs = performance.now() + limitMs;
     for (; ; await sleep(pollMs)) {
-      const quick = this.#read(this.#outsiders);
+      const quick = this.#read(await nextScan(), this.#outsiders);
       // The last one may have forked and ended between the listing and its reading.
-      const members = quick.length > 0 ? quick : this.#read();
+      const members = quick.length > 0 ? quick : this.#read(await nextScan());
       if (members.length === 0) return true;
       if (this.#signal !== null) this.#ask(this.#findDue(members), members);
       if (performance.now() >= untilMs) return false;
@@ -152,13 +172,13 @@ export class ProcessGroup {
   }
 
   /**
-   * Asks all to end, as `askToEnd` does. After `limitMs`, those that have had no signal get it and a second, and the rest is killed. Resolves
+   * Asks all to end. After `limitMs`, those that have had no signal get it and a second, and the rest is killed. Resolves
    * when all have gone, with false if that took longer than `limitMs`.
    */
-  async end(signal: NodeJS.Signals, limitMs: number, wasAsked = false): Promise<boolean> {
-    this.askToEnd(signal, wasAsked);
+  async end(signal: NodeJS.Signals, limitMs: number, options: EndOptions = {}): Promise<boolean> {
+    this.#askToEnd(signal, options);
     if (await this.untilEmpty(limitMs)) return true;
-    const members = this.#read();
+    const members = this.#read(await nextScan());
     if (this.#ask(members, members)) await this.untilEmpty(lateMs);
     await this.kill();
     return false;
@@ -166,34 +186,28 @@ export class ProcessGroup {
 
   /** The CPU time never falls, although a process whose parent has ended takes its own along. */
   measure(): GroupUsage {
-    const members = this.#read(this.#outsiders);
+    const members = this.#read(currentScan(), this.#outsiders);
     const cpuMs = members.reduce((sum, member) => sum + member.cpuMs, 0);
     this.#cpuMs += Math.max(0, cpuMs - this.#lastCpuMs);
     this.#lastCpuMs = cpuMs;
     return { cpuMs: this.#cpuMs, memoryBytes: members.reduce((sum, member) => sum + member.memoryBytes, 0) };
   }
 
-  #hasMark(pid: number): boolean {
+  #hasMark(scan: ProcessScan, pid: number): boolean {
     if (this.#mark === undefined) return false;
-    const mark = readProcVariable(pid, groupMarkName);
+    const mark = scan.variableOf(pid, groupMarkName);
     return mark !== undefined && `${mark}/`.startsWith(`${this.#mark}/`) && !this.#otherMarks.includes(mark);
   }
 
-  #read(skipped: ReadonlySet<number> = new Set()): readonly GroupMember[] {
+  #read(scan: ProcessScan = currentScan(), skipped: ReadonlySet<number> = new Set()): readonly GroupMember[] {
     const id = this.#id;
     // This test is quick, but it counts zombies, which stay for ever in a container that has no init.
     if (this.#mark === undefined && (id === null || !send(-id, 0))) return [];
-    if (!platform.hasProc) return id === null ? [] : askPs(id);
-    const pids = allPids().filter((pid) => pid !== process.pid);
-    const living = pids.flatMap((pid) => {
-      const stat = skipped.has(pid) ? null : readProcStat(pid);
-      // The first thread is a zombie while the others still hold the process's files and ports.
-      return stat === null || (isGone(stat) && stat.threads <= 1)
-        ? []
-        : { ...stat, pid, key: `${pid} ${stat.startTime}` };
-    });
+    if (!platform.hasProc) return id === null ? [] : membersByPs(scan, id);
+    const { pids } = scan;
+    const living = pids.flatMap((pid) => (skipped.has(pid) ? [] : (scan.processOf(pid) ?? [])));
     const found = new Set(
-      living.filter(({ pid, key, group }) => group === id || this.#known.has(key) || this.#hasMark(pid)),
+      living.filter(({ pid, key, group }) => group === id || this.#known.has(key) || this.#hasMark(scan, pid)),
     );
     if (this.#mark !== undefined) {
       // The loop also visits what it adds.
@@ -203,11 +217,12 @@ export class ProcessGroup {
     const outsiders = new Set(pids);
     for (const { pid } of found) outsiders.delete(pid);
     this.#outsiders = outsiders;
-    return [...found].map(({ pid, key, parent, group, cpuMs, childrenCpuMs }) => ({
+    return [...found].map(({ pid, key, parent, group, startTime, cpuMs, childrenCpuMs }) => ({
       pid,
       key,
       parent,
       group,
+      startTicks: Number(startTime),
       cpuMs: cpuMs + childrenCpuMs,
       memoryBytes: Number(/^VmRSS:\s+(\d+)/m.exec(readOrNull(`/proc/${pid}/status`) ?? '')?.[1] ?? 0) * 1024,
       commandLine: readProcList(pid, 'cmdline').join(' '),
@@ -222,32 +237,31 @@ const isWrapper = ({ commandLine }: GroupMember): boolean =>
   runnerPattern.test(commandLine) || shellPattern.test(commandLine);
 
 /**
- * Those with only shells and runners above them. In `worker | tee log`, tee has to outlive the worker, whose next line would end it,
- * and ends by itself. Any other reader might store a cut input as if it were whole.
+ * In `worker | tee log`, tee has to outlive the worker, whose next line would end it, and ends by itself. Any other reader might store a
+ * partial input as if it were complete.
  */
+const endsWithInput = ({ pid, commandLine }: GroupMember): boolean =>
+  teePattern.test(commandLine) && readProcLink(pid, 'fd/0').startsWith('pipe:');
+
+/** Those with only shells and runners above them. */
 function findTop(members: readonly GroupMember[]): readonly GroupMember[] {
   const isTop = ({ parent }: GroupMember): boolean => {
     const above = members.find(({ pid }) => pid === parent);
     return !above || (isWrapper(above) && isTop(above));
   };
-  const endsWithInput = ({ pid, commandLine }: GroupMember): boolean =>
-    teePattern.test(commandLine) && readProcLink(pid, 'fd/0').startsWith('pipe:');
   return members.filter((member) => isTop(member) && !endsWithInput(member));
 }
 
-function askPs(group: number): readonly GroupMember[] {
-  const columns = ['pid', 'ppid', 'pgid', 'state', 'rss', 'time', 'command'].flatMap((name) => ['-o', `${name}=`]);
-  const ps = spawnSync('/bin/ps', ['-A', ...columns], { env: { LC_ALL: 'C' }, encoding: 'latin1' });
-  return (ps.stdout ?? '').split('\n').flatMap((line) => {
-    const [key = '', ppid, pgid, state = '', kib, time = '', ...words] = line.trim().split(/\s+/);
-    const pid = Number(key);
-    if (Number(pgid) !== group || state.startsWith('Z') || pid === process.pid || pid === ps.pid) return [];
+function membersByPs({ psRows }: ProcessScan, group: number): readonly GroupMember[] {
+  return psRows.flatMap(([key = '', ppid, pgid, state = '', kib, time = '', ...words]) => {
+    if (Number(pgid) !== group || state.startsWith('Z')) return [];
     const cpuMs = time.split(':').reduce((sum, part) => sum * 60 + (Number(part) || 0), 0) * 1_000;
     return {
-      pid,
+      pid: Number(key),
       key,
       parent: Number(ppid),
       group,
+      startTicks: 0,
       cpuMs,
       memoryBytes: Number(kib) * 1024,
       commandLine: words.join(' '),

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { platform } from './platform.ts';
-import { ProcessGroup } from './process-group.ts';
+import { type EndOptions, ProcessGroup } from './process-group.ts';
 import { createMark, ShellCommand, type ShellOptions } from './shell-command.ts';
 
 const files = {
@@ -38,6 +38,12 @@ console.log('runs');`,
 const child = require('node:child_process').spawn('node program.cjs; true', { shell: true, detached: true });
 child.stdout.pipe(process.stdout);
 process.on('SIGTERM', () => process.kill(-child.pid, 'SIGTERM'));`,
+  /** Pipes a dump into an uploader, which stores its input when that ends. */
+  'backup.cjs': `
+const { spawn } = require('node:child_process');
+const dump = spawn('sh', ['-c', 'echo row; exec sleep 60']);
+dump.stdout.pipe(spawn('sh', ['store.sh'], { stdio: ['pipe', 'inherit', 'inherit'] }).stdin);`,
+  'store.sh': 'read -r row; echo reads; read -r row; printf stored >notes',
   /** Passes no signal on. After one, it waits for its child, lets that finish a task, or leaves it. */
   'parent.cjs': `
 const way = process.argv[2];
@@ -61,10 +67,15 @@ function start(line: string, options: Partial<ShellOptions> = {}, script = '') {
   return { command, notes, printed: once(stdout, 'data').then(String) };
 }
 
-async function expectOneSignal(line: string, script = '', signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+async function expectOneSignal(
+  line: string,
+  how: EndOptions,
+  script = '',
+  signal: NodeJS.Signals = 'SIGTERM',
+): Promise<void> {
   const { command, notes, printed } = start(line, {}, script);
   await printed;
-  expect(await command.end(signal, 60_000)).toBe(true);
+  expect(await command.end(signal, 60_000, how)).toBe(true);
   expect([notes(), command.pids]).toEqual(['signal saved', []]);
 }
 
@@ -153,7 +164,12 @@ describe.runIf(process.getuid?.() === 0)("a shell command of root's", () => {
   });
 });
 
-describe('the end of a shell command', () => {
+const topFirst = { isTopFirst: true };
+
+describe.each([
+  ['all at once', {}],
+  ['from the top', topFirst],
+])('the end of a shell command, %s', (_, how) => {
   test.each([
     ['a shell that has ended', 'node program.cjs &', ''],
     ['a shell with a trap', 'trap : TERM; node program.cjs', ''],
@@ -161,7 +177,7 @@ describe('the end of a shell command', () => {
     ['npm, which passes signals on', 'npm start --silent', 'exec node program.cjs'],
     ['a parent that it outlives', 'node parent.cjs leaves', ''],
   ])('gives a program below %s one signal, and waits until it has saved', (_, line, script) =>
-    expectOneSignal(line, script),
+    expectOneSignal(line, how, script),
   );
 
   test.skipIf(!platform.hasProc).each([
@@ -169,13 +185,13 @@ describe('the end of a shell command', () => {
     ['has left the group and its parent', 'setsid node program.cjs &'],
     ['has left the group and dropped its variables', 'node parent.cjs hides'],
     ['writes to tee', 'node program.cjs | tee log'],
-  ])('does the same for a program that %s (needs /proc)', (_, line) => expectOneSignal(line));
+  ])('does the same for a program that %s (needs /proc)', (_, line) => expectOneSignal(line, how));
 
   test('lets no reader of a pipeline store an input that is cut', async () => {
     const store = `node -e "process.stdin.on('end', () => fs.writeFileSync('notes', 'stored')).on('data', () => console.log('reads'))"`;
     const { command, notes, printed } = start(`(echo row; sleep 60) | cat | ${store}`);
     await printed;
-    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, '']);
+    expect([await command.end('SIGTERM', 60_000, how), notes()]).toEqual([true, '']);
   });
 
   test('leaves alone what the trap of a script starts', async () => {
@@ -183,33 +199,48 @@ describe('the end of a shell command', () => {
       `trap 'sleep 0.3 | cat && sh -c "sleep 0.1; printf cleaned" >notes; exit' TERM; echo runs; sleep 60 & wait`,
     );
     await printed;
-    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, 'cleaned']);
-  });
-
-  test.skipIf(!platform.hasProc)(
-    'sends no second signal below a launcher that signals its whole tree (needs /proc)',
-    () => expectOneSignal('node launcher.cjs'),
-  );
-
-  test('sends SIGINT to all at once', () => expectOneSignal('node parent.cjs waits', '', 'SIGINT'));
-
-  test('leaves a child to its parent, which lets it finish its task', async () => {
-    const { command, notes, printed } = start('node parent.cjs finishes');
-    await printed;
-    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, '']);
-  });
-
-  test('signals a child whose parent passes nothing on when the time is over', async () => {
-    const { command, notes, printed } = start('node parent.cjs waits');
-    await printed;
-    expect(await command.end('SIGTERM', 50)).toBe(false);
-    expect(notes()).toMatch(/^signal /);
+    expect([await command.end('SIGTERM', 60_000, how), notes()]).toEqual([true, 'cleaned']);
   });
 
   test('sends no second signal if another process has asked for it, and kills what is left in the end', async () => {
     const { command, notes, printed } = start('node program.cjs stubborn; true');
     await printed;
-    expect(await command.end('SIGTERM', 200, true)).toBe(false);
+    expect(await command.end('SIGTERM', 200, { ...how, wasAsked: true })).toBe(false);
     expect([notes(), command.pids]).toEqual(['', []]);
+  });
+});
+
+describe('by default, the end of a shell command', () => {
+  test('signals a child whose parent waits for it', () => expectOneSignal('node parent.cjs waits', {}));
+
+  test.each([
+    ['a script', 'node backup.cjs', ''],
+    ['a script below npm', 'npm start --silent', 'node backup.cjs'],
+  ])('does not let the uploader of %s store a partial dump', async (_, line, script) => {
+    const { command, notes, printed } = start(line, {}, script);
+    await printed;
+    expect([await command.end('SIGTERM', 60_000), notes()]).toEqual([true, '']);
+  });
+});
+
+describe('from the top, the end of a shell command', () => {
+  test.skipIf(!platform.hasProc)(
+    'sends no second signal below a launcher that signals its whole tree (needs /proc)',
+    () => expectOneSignal('node launcher.cjs', topFirst),
+  );
+
+  test('sends SIGINT to all at once', () => expectOneSignal('node parent.cjs waits', topFirst, '', 'SIGINT'));
+
+  test('leaves a child to its parent, which lets it finish its task', async () => {
+    const { command, notes, printed } = start('node parent.cjs finishes');
+    await printed;
+    expect([await command.end('SIGTERM', 60_000, topFirst), notes()]).toEqual([true, '']);
+  });
+
+  test('signals a child whose parent passes nothing on when the time is over', async () => {
+    const { command, notes, printed } = start('node parent.cjs waits');
+    await printed;
+    expect(await command.end('SIGTERM', 50, topFirst)).toBe(false);
+    expect(notes()).toMatch(/^signal /);
   });
 });
