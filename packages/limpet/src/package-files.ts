@@ -7,7 +7,7 @@ export const packageFiles = {
   manifest: own('../../package.json'),
   dashboard: own('../dashboard/dist/'),
   command: own('bin/limpet.js'),
-  hook: own('../../docs/deploy/post-receive'),
+  hook: own('../../docs/deploy/pre-receive'),
   /** Only a clone has it. */
   demo: own('../demo/dist/app.js'),
   drillApp: own('bundle/drill-app.js'),

@@ -17,6 +17,7 @@ export type { NodeStatus, Snapshot, Status, VersionStatus } from './cluster/stat
 export { findUnfinished } from './cluster/takeover/upgrade.ts';
 export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
+export { withoutPreloads } from './processes/launch-specs.ts';
 export { type JobEffect, type JobEvent, JobMachine } from './rules/job-machine.ts';
 export { stableUptimeMs } from './rules/operations/back-off.ts';
 export type * from './rules/operations/events.ts';

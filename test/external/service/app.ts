@@ -26,7 +26,7 @@ export function appAt(host: TestHost, folder: string, port: number) {
           `[ -e ${work} ] || { git init -qb main ${work} && cp app.mjs package*.json limpet.tgz .gitignore ${work} && cp -aT /srv/npm ~${name}/.npm; }`,
           `cd ${work}\n${change}\nchown -R ${name}: . ~${name}/.npm`,
           `runuser -u ${name} -- sh -c 'git add -A && ${git} commit -q --allow-empty -m change'`,
-          `runuser -u ${name} -- env OVER=${over} git push ${flags} /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1`,
+          `runuser -u ${name} -- env OVER=${over} git push ${flags} /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1 || echo "git has exited with $?"`,
         ]
           .map((line, at) => (at === 0 ? inFolder(line) : line))
           .join('\n'),

@@ -32,8 +32,8 @@ test('a migration may be an executable script, its daemon delays no push, and li
 
   // This time the migration ends after its hook.
   write(at('hold'), '');
-  await sh(`sed -i.old '1a\\\necho $$ >${at('hook')}\n' ${at('repo.git/hooks/post-receive')}`);
-  const killed = pushRelease('three');
+  await sh(`sed -i.old '1a\\\necho $$ >${at('hook')}\n' ${at('repo.git/hooks/pre-receive')}`);
+  const killed = expect(pushRelease('three')).rejects.toThrow('pre-receive hook declined');
   await untilDaemons(2);
   process.kill(Number(readFileSync(at('hook'), 'utf8')), 'SIGKILL');
   await killed;

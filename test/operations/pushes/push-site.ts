@@ -6,7 +6,7 @@ import { fetchOnce } from '../../support/client.ts';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runCommand } from '../../support/command.ts';
 
-const limpet = join(repositoryRoot, 'bin/limpet.js');
+export const limpet = join(repositoryRoot, 'bin/limpet.js');
 
 export function write(file: string, text: string): void {
   mkdirSync(dirname(file), { recursive: true });
@@ -25,21 +25,27 @@ export async function makeSite(files: Readonly<Record<string, string>> = {}) {
   };
   for (const [path, text] of Object.entries(all)) write(join(work, path), text);
   const env = { LIMPET_RUN_DIR: join(site, '.limpet'), npm_config_offline: 'true', npm_config_audit: 'false' };
-  const sh = async (script: string): Promise<string> => {
+  const attempt = async (script: string): Promise<{ readonly code: number | null; readonly output: string }> => {
     const { code, stdout, stderr } = await runCommand('sh', ['-ec', script], { folder: work, env });
-    expect(code, stdout + stderr).toBe(0);
-    return stdout + stderr;
+    return { code, output: stdout + stderr };
+  };
+  /** The script must succeed, unless it ends with a push that the hook refuses. */
+  const sh = async (script: string): Promise<string> => {
+    const { code, output } = await attempt(script);
+    expect(code, output).toBe(output.includes('Nothing was deployed') ? 1 : 0);
+    return output;
   };
   await sh(`git init -qb main && git config user.name a && git config user.email a@localhost && git add -A
     git init -q --bare ${site}/repo.git && git remote add production ${site}/repo.git`);
-  const writeHook = (flags = ''): void => {
+  const writeHook = (flags = '', name = 'pre-receive'): void => {
     const hook = `#!/bin/sh\nexec ${process.execPath} ${limpet} receive ${flags} app.mjs\n`;
-    writeFileSync(join(site, 'repo.git/hooks/post-receive'), hook, { mode: 0o755 });
+    writeFileSync(join(site, 'repo.git/hooks', name), hook, { mode: 0o755 });
   };
   writeHook();
   return {
     site,
     work,
+    attempt,
     sh,
     writeHook,
     limpet: (...words: string[]) => runCommand(process.execPath, [limpet, ...words], { folder: work, env }),

@@ -3,29 +3,34 @@ import { userInfo } from 'node:os';
 import { dirname } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { refuseProblems } from '@limpet/config';
+import { LimpetError } from '@limpet/core';
 import { readTestCommand, testTimeoutFlag } from '../../base/deploy-test/test-runner.ts';
 import { type Command, flag, type Invocation, usageError } from '../../base/line/command.ts';
 import { realOf } from '../../service/changes.ts';
+import { readBuild } from '../../service/push/build.ts';
 import { deployPush } from '../../service/push/deploy-push.ts';
 import { readMigration, reportMigration, waitForMigration } from '../../service/push/migration.ts';
 import { ignoreSignals, lockPushes } from '../../service/push/push-lock.ts';
-import { commitOf } from '../../service/push/release-record.ts';
+import { afterUpdate, beforeUpdate, branch, isForced } from '../../service/push/pushed-branch.ts';
 import { testRelease } from '../../service/push/release-test.ts';
-import { GitRepository } from '../../service/push/repository.ts';
-import { PushSite } from '../../service/push/site.ts';
-
-const branch = 'refs/heads/main';
+import { dropGitVariables, GitRepository } from '../../service/push/repository.ts';
+import { absentCodes, PushSite } from '../../service/push/site.ts';
+import { readRunVariables } from './run.ts';
 
 export const receive: Command = {
   name: 'receive',
   usage: "receive <file> [options] [-- the app's arguments]",
-  summary: 'builds and deploys a git push; the post-receive hook runs it',
+  summary: 'builds and deploys a git push; the pre-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
   words: [1, 1],
   wordName: "the app's file in a release",
   options: [],
   flags: [
+    flag(
+      '--build <command>',
+      "Builds the release with this shell command. Default: the frozen install of npm, pnpm or Yarn, as the lock file says, and then the build script. The command and the script get the app's variables, and the commit in SOURCE_VERSION.",
+    ),
     flag(
       '--migrate <command>',
       'Runs this in the new release, as limpet run does, before the test and the deploy. git push -o no-migrate skips it.',
@@ -36,15 +41,16 @@ export const receive: Command = {
     ),
     testTimeoutFlag,
   ],
-  examples: [['limpet receive app.mjs', 'in repo.git/hooks/post-receive, which limpet service install --git writes']],
+  examples: [['limpet receive app.mjs', 'in repo.git/hooks/pre-receive, which limpet service install --git writes']],
   async run(call) {
     const { words, rest, folder, environment, screen } = call;
     refuseProblems(call.problems);
-    const [test, migration] = [readTestCommand(call), readMigration(call)];
-    const repository = new GitRepository(folder);
-    if (environment.GIT_DIR === undefined || repository.run('rev-parse', '--is-bare-repository') !== 'true')
-      throw usageError('limpet receive runs only in the post-receive hook of a bare repository: use git push');
+    const [build, migration, test] = [readBuild(call), readMigration(call), readTestCommand(call)];
+    const bare = new GitRepository(folder);
+    if (environment.GIT_DIR === undefined || bare.run('rev-parse', '--is-bare-repository') !== 'true')
+      throw usageError('limpet receive runs only in the pre-receive hook of a bare repository: use git push');
     screen.progress(null);
+    bare.configure();
     const lines = (await readAll(process.stdin)).split('\n').filter((line) => line !== '');
     const updates = lines.map((line) => line.split(' '));
     const [before = '', commit] = updates.find(([, to = '', name]) => name === branch && /[^0]/.test(to)) ?? [];
@@ -56,33 +62,43 @@ export const receive: Command = {
       return 0;
     }
     const site = new PushSite(dirname(folder));
+    const repository = new GitRepository(folder, commit);
+    const update = { before: /[^0]/.test(before) ? before : null, commit };
+    // Only a pre-receive hook has this variable.
+    const quarantine = environment.GIT_QUARANTINE_PATH;
+    const pushed =
+      quarantine === undefined ? afterUpdate(repository, update, site) : beforeUpdate(repository, update, quarantine);
+    const pushOptions = readPushOptions(environment);
+    const refspec = `${isForced(repository, update) ? '+' : ''}${commit.slice(0, 12)}:${branch}`;
+    dropGitVariables();
     const unlock = await lockPushes(() => {
       screen.out('Another push is being deployed. This one waits for it.');
       reportMigration(site, screen.out);
     });
     await waitForMigration(site, screen.out);
     ignoreSignals();
-    const pushOptions = readPushOptions(environment);
     const skipsMigration = migration !== undefined && pushOptions.includes('no-migrate');
     if (skipsMigration) screen.out('This push skips the migration.');
-    const isForced = /[^0]/.test(before) && !isAncestor(repository, before, commit);
     let isDeployed = false;
     try {
-      if (repository.run('rev-parse', branch) !== commit) {
-        screen.out('Nothing was deployed: a later push has replaced this one.');
+      const objection = await pushed.check();
+      if (objection !== null) {
+        screen.out(`Nothing was deployed: ${objection}.`);
         return 1;
       }
       isDeployed = await deployPush({
         site,
         repository,
         commit,
-        pushWords: [addressOf(folder, environment), `${isForced ? '+' : ''}${commit.slice(0, 12)}:${branch}`],
+        pushWords: [addressOf(folder, environment), refspec],
         app: words[0] ?? '',
         deployWords: [
           ...(environment.OVER ? ['--over', environment.OVER] : []),
           ...words,
           ...(rest.length === 0 ? [] : ['--', ...rest]),
         ],
+        build,
+        readAppVariables: (release) => readAppVariables(call, site, release),
         migration: skipsMigration ? undefined : migration,
         test: test && ((release) => testRelease(call, site, release, test)),
         left: pushOptions.flatMap((option) => /^leave=(.+)/s.exec(option)?.[1] ?? []),
@@ -90,25 +106,22 @@ export const receive: Command = {
       });
       return isDeployed ? 0 : 1;
     } finally {
-      if (!isDeployed) allowSamePush(repository, site, before, commit);
+      await pushed.finish(isDeployed);
       unlock();
     }
   },
 };
 
-const isAncestor = (repository: GitRepository, earlier: string, later: string): boolean =>
-  repository.run('merge-base', '--is-ancestor', earlier, later) !== null;
-
-/** Moves the branch back, unless a later push has moved it on. Otherwise git would call the same push up to date. */
-function allowSamePush(repository: GitRepository, site: PushSite, before: string, commit: string): void {
-  // The commit before may be that of a push which has failed while this one waited.
-  const current = commitOf(realOf(site.current) ?? '');
-  const deployed =
-    current === undefined ? null : repository.run('rev-parse', '--verify', '--quiet', `${current}^{commit}`);
-  const target =
-    deployed !== null && deployed !== commit && isAncestor(repository, deployed, commit) ? deployed : before;
-  repository.run('update-ref', ...(/[^0]/.test(target) ? [branch, target] : ['-d', branch]), commit);
-  repository.run('config', 'receive.advertisePushOptions', 'true');
+/** A service has its variables even while it is stopped. Without a service, only a running cluster knows them. */
+async function readAppVariables(receive: Invocation, site: PushSite, release: string): Promise<NodeJS.ProcessEnv> {
+  const flags = new Map(site.runDir === undefined ? [] : [['--run-dir', [site.runDir]]]);
+  // A service's configuration file is not needed to find its cluster, and may be what this push repairs.
+  const folder = (site.service === undefined ? realOf(site.current) : null) ?? receive.folder;
+  return await readRunVariables({ ...receive, flags, folder }, release).catch((error: unknown) => {
+    if (!(error instanceof LimpetError && absentCodes.includes(error.code))) throw error;
+    receive.screen.out("warning: the build runs without the app's variables, because no cluster can report them.");
+    return {};
+  });
 }
 
 /** The repository as the push has reached it. A hook does not learn the name of the remote, and a guess might be another server's. */

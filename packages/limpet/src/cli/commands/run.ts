@@ -96,6 +96,26 @@ export function refuseAppFile({ words, rest }: Pick<Invocation, 'words' | 'rest'
   );
 }
 
+/**
+ * The variables that a command would get now. If the present settings cannot be read, those of `release` count, which may repair them.
+ * Unlike the command, this leaves the process's variables and folder as they are.
+ */
+export async function readRunVariables(call: Invocation, release: string): Promise<NodeJS.ProcessEnv> {
+  const [variables, folder] = [{ ...process.env }, process.cwd()];
+  const read = (from: string | null): Promise<Launch> =>
+    findLaunch(call, from).finally(() => {
+      setVariables(variables);
+      process.chdir(folder);
+    });
+  const { env } = await read(null).catch((error: unknown) => read(release).catch(() => Promise.reject(error)));
+  return env;
+}
+
+function setVariables(variables: NodeJS.ProcessEnv): void {
+  for (const name of Object.keys(process.env)) delete process.env[name];
+  Object.assign(process.env, variables);
+}
+
 async function findLaunch(call: Invocation, release: string | null): Promise<Launch> {
   const runDir = await findRunDir(call);
   const { askCluster, assertOwner, findRunDirectory } = await import('@limpet/supervisor');
@@ -119,8 +139,7 @@ async function planLaunch(call: Invocation, service: Service, release: string | 
   const folder = realOf(release ?? workingFolderOf(service));
   if (folder === null) throw serviceError(`the app's folder ${workingFolderOf(service)} is missing`);
   // A configuration file that is a module sees the variables and the folder of this process.
-  for (const name of Object.keys(process.env)) delete process.env[name];
-  for (const [name, value] of Object.entries(variables)) process.env[name] = value;
+  setVariables(variables);
   process.chdir(folder);
   const config = await planNextStart({ ...call, environment: process.env, folder }, startArguments(service));
   return (await import('@limpet/supervisor')).planRunLaunch(config, release);

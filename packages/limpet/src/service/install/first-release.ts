@@ -6,6 +6,7 @@ import { repositoryOf, stateFolderOf } from '../installed-services.ts';
 import { runProgram, tryProgram } from '../machine.ts';
 import type { OwnFiles } from '../own-files.ts';
 import { besideRelease, firstRelease, recordMade } from '../push/release-record.ts';
+import { receiveSettings } from '../push/repository.ts';
 import type { ServicePlan } from '../service-files.ts';
 import { limited } from './ask-limpet.ts';
 
@@ -17,7 +18,8 @@ export function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, ch
     changes.onUndo(() => remove(repositoryOf(name)));
     runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)]);
   }
-  tryProgram(['git', `--git-dir=${repositoryOf(name)}`, 'config', 'receive.advertisePushOptions', 'true'], limited);
+  for (const setting of receiveSettings)
+    tryProgram(['git', `--git-dir=${repositoryOf(name)}`, 'config', setting, 'true'], limited);
   if (statOf(join(state, 'current')) !== undefined) return;
   const first = join(state, 'releases', firstRelease);
   const source = realpathSync(folder);

@@ -19,6 +19,7 @@ import { Units } from '../units.ts';
 import { assertCanRun, checkSettings } from './ask-limpet.ts';
 import { prepareReleases } from './first-release.ts';
 import { type InstallContext, presentFolderOf, type Say } from './install-context.ts';
+import { warnOfBuild } from './push-hook.ts';
 import { assertCanChangeDomains, assertNameIsFree, findFormerUser } from './refusals.ts';
 import { assertServes, forgetDeploy, type Served, startService } from './start-service.ts';
 import { endHttps } from './uninstall-service.ts';
@@ -87,6 +88,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   own.move();
   if (isCheckedLater) appFile = checkSettings(plan, named, account);
   if (plan.hasReleases) allowPushes(plan, account, changes);
+  if (plan.hasReleases) warnOfBuild(install, account);
   if (namesApp) asUser(account, () => forgetDeploy(plan, changes));
   writeFiles(install, files, account);
   writeRecord(install, { digests: files.digests, launcher });

@@ -7,6 +7,7 @@ import { type Account, asUser, serviceError } from '../machine.ts';
 import { addressesIn } from '../ports.ts';
 import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../service-files.ts';
 import type { InstallContext } from './install-context.ts';
+import { placeHook } from './push-hook.ts';
 
 /* Writes the units, the hooks and root's record, and leaves alone what a person has changed. */
 
@@ -14,11 +15,15 @@ import type { InstallContext } from './install-context.ts';
 export interface FileChanges {
   readonly edited: readonly ServiceFile[];
   readonly outdated: readonly ServiceFile[];
+  /** A hook of Limpet's that another one replaces. */
+  readonly obsoleteHook: string | null;
   readonly digests: InstalledService['digests'];
   readonly hasNewUnit: boolean;
   /** A socket takes a new address only at its start, and a cluster without one has the port itself. */
   readonly hasNewAddress: boolean;
 }
+
+const stepNames = { '--build': 'build', '--migrate': 'migration', '--test': 'test' } as const;
 
 export const isUnit = ({ path }: ServiceFile): boolean => path.startsWith(unitsFolder);
 
@@ -34,25 +39,30 @@ export function isChangedByHand({ path, text }: ServiceFile, installed: Installe
 }
 
 /** Changes nothing. `hookCommand` is the Limpet that root has chosen for the hooks. */
-export function compareFiles(
-  { plan, installed, hookFlag }: InstallContext,
-  hookCommand: string,
-  account: Account,
-): FileChanges {
-  const all = filesOf({ ...plan, hookCommand });
+export function compareFiles(install: InstallContext, hookCommand: string, account: Account): FileChanges {
+  const { plan, installed, hookFlag } = install;
+  const planned = filesOf({ ...plan, hookCommand });
+  const hook = planned.find((file) => isPushHook(file, plan));
+  const place = hook && placeHook(install, hook, hookCommand, account);
+  const all = planned.map((file) => (place && file === hook ? { ...file, path: place.path } : file));
   const edited = all.filter((file) => asOwner(file, plan, account, () => isChangedByHand(file, installed)));
   const editedHook = edited.find((file) => isPushHook(file, plan));
   if (hookFlag !== null && editedHook !== undefined)
     throw serviceError(
-      `the ${hookFlag === '--test' ? 'test' : 'migration'} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it anew`,
+      `the ${stepNames[hookFlag]} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it anew`,
     );
   const files = all.filter((file) => !edited.includes(file));
   const outdated = files.filter((file) => asOwner(file, plan, account, () => readPresent(file.path)) !== file.text);
   const isMoved = ({ path, text }: ServiceFile) => addressesIn(readPresent(path)).join() !== addressesIn(text).join();
+  // The name that Limpet no longer uses is free for the owner's own hook.
+  const kept = Object.entries(installed?.digests ?? {}).filter(
+    ([path]) => path === place?.path || !isInside(path, repositoryOf(plan.name)),
+  );
   return {
     edited,
     outdated,
-    digests: { ...installed?.digests, ...Object.fromEntries(files.map(({ path, text }) => [path, digestOf(text)])) },
+    obsoleteHook: place?.obsolete ?? null,
+    digests: Object.fromEntries([...kept, ...files.map(({ path, text }) => [path, digestOf(text)])]),
     hasNewUnit: outdated.some(({ path }) => path.endsWith('.service')),
     hasNewAddress: outdated.filter(isUnit).some(isMoved),
   };
@@ -60,7 +70,7 @@ export function compareFiles(
 
 export function writeFiles(
   { plan, changes }: InstallContext,
-  { edited, outdated }: FileChanges,
+  { edited, outdated, obsoleteHook }: FileChanges,
   account: Account,
 ): void {
   for (const { path } of edited)
@@ -69,6 +79,9 @@ export function writeFiles(
     asOwner(file, plan, account, () => changes.write(file.path, file.text));
     changes.say(`wrote ${file.path}`);
   }
+  if (obsoleteHook === null) return;
+  asUser(account, () => changes.remove(obsoleteHook));
+  changes.say(`removed ${obsoleteHook}`);
 }
 
 export function writeRecord(

@@ -2,33 +2,39 @@ import type { Settings } from '@limpet/config';
 import { readTestCommand, type TestCommand } from '../../base/deploy-test/test-runner.ts';
 import { type Invocation, usageError } from '../../base/line/command.ts';
 import type { InstalledService, Service } from '../installed-services.ts';
+import { readBuild } from '../push/build.ts';
 import { readMigration } from '../push/migration.ts';
 
 /* The commands that each push runs. They are kept in root's record, from which each install writes the hook. */
 
-const testFlags: readonly string[] = ['--test', '--test-timeout', '--no-test'];
+const flagsOfSteps = {
+  '--test': ['--test', '--test-timeout', '--no-test'],
+  '--migrate': ['--migrate', '--no-migrate'],
+  '--build': ['--build', '--no-build'],
+} as const;
 
-const migrationFlags: readonly string[] = ['--migrate', '--no-migrate'];
+export const pushStepFlags: readonly string[] = Object.values(flagsOfSteps).flat();
 
-export const pushStepFlags: readonly string[] = [...testFlags, ...migrationFlags];
-
-export type HookFlag = '--test' | '--migrate';
+export type HookFlag = keyof typeof flagsOfSteps;
 
 export function choosePushSteps(
   call: Invocation,
   installed: InstalledService | undefined,
   settings: Settings,
   hasReleases: boolean,
-): Pick<Service, 'test' | 'migration'> {
+): Pick<Service, 'build' | 'migration' | 'test'> {
   const test = chooseTest(call, installed, settings, hasReleases);
-  const migration = chooseMigration(call, installed, hasReleases);
-  return { ...(test !== undefined && { test }), ...(migration !== undefined && { migration }) };
+  const line = (flag: LineFlag, given: string | undefined, former: string | undefined): string | undefined =>
+    chooseLine(call, flag, given, former, hasReleases);
+  const migration = line('--migrate', readMigration(call), installed?.migration);
+  const build = line('--build', readBuild(call), installed?.build);
+  return { ...(test && { test }), ...(migration && { migration }), ...(build && { build }) };
 }
 
 /** A flag of the hook that the command line sets or removes. */
 export function findHookFlag({ flags }: Invocation): HookFlag | null {
-  const isGiven = (flag: string): boolean => flags.has(flag);
-  return testFlags.some(isGiven) ? '--test' : migrationFlags.some(isGiven) ? '--migrate' : null;
+  const steps = Object.keys(flagsOfSteps) as readonly HookFlag[];
+  return steps.find((step) => flagsOfSteps[step].some((flag) => flags.has(flag))) ?? null;
 }
 
 /** A test stays until the command line replaces or removes it. It comes from root's record, never from the hook, which the app can change. */
@@ -52,14 +58,22 @@ function chooseTest(
   return test;
 }
 
-/** It stays as the test does. */
-function chooseMigration(call: Invocation, installed: Service | undefined, hasReleases: boolean): string | undefined {
-  const given = readMigration(call);
-  const isRemoved = call.flags.has('--no-migrate');
-  if (isRemoved && given !== undefined) throw usageError('give either --migrate or --no-migrate');
+type LineFlag = Exclude<HookFlag, '--test'>;
+
+/** The line of a migration or a build stays as the test does. */
+function chooseLine(
+  call: Invocation,
+  flag: LineFlag,
+  given: string | undefined,
+  former: string | undefined,
+  hasReleases: boolean,
+): string | undefined {
+  const [, removal] = flagsOfSteps[flag];
+  const isRemoved = call.flags.has(removal);
+  if (isRemoved && given !== undefined) throw usageError(`give either ${flag} or ${removal}`);
   if (given !== undefined && !hasReleases)
     throw usageError(
-      "--migrate is for the pushes of --git. Without them, use limpet run '<command>' && limpet restart",
+      `${flag} is for the pushes of --git. Without them, ${flag === '--migrate' ? "use limpet run '<command>' && limpet restart" : 'run the command yourself, and then limpet deploy'}`,
     );
-  return isRemoved || !hasReleases ? undefined : (given ?? installed?.migration);
+  return isRemoved || !hasReleases ? undefined : (given ?? former);
 }

@@ -1,19 +1,33 @@
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { appendFileSync, existsSync, globSync, linkSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { serviceError } from '../machine.ts';
 
 /** Enough for the names of all files of a large repository. */
 const outputBytesMax = 256 * 1024 * 1024;
 
+export const receiveSettings: readonly string[] = ['receive.advertisePushOptions', 'receive.shallowUpdate'];
+
 const keepAll = '\n* -export-ignore\n';
+
+/** What a hook can set for its own use of git. git sets none of these. */
+const ownersVariablePattern = /^GIT_(?:SSH|SSL_|ASKPASS|PROXY_|TERMINAL_|CONFIG_(?:GLOBAL|SYSTEM))/;
+
+/** The variables of a hook would lead a build's own git to the bare repository, and name files that git deletes when it ends. */
+export function dropGitVariables(): void {
+  for (const name of Object.keys(process.env))
+    if (name.startsWith('GIT_') && !ownersVariablePattern.test(name)) delete process.env[name];
+}
 
 /** The bare repository that has received a push. */
 export class GitRepository {
   readonly folder: string;
+  /** The commit of a push, to which no branch may point yet. */
+  readonly #pushed: string | undefined;
 
-  constructor(folder: string) {
+  constructor(folder: string, pushed?: string) {
     this.folder = folder;
+    this.#pushed = pushed;
   }
 
   /** Null if git fails. */
@@ -25,6 +39,39 @@ export class GitRepository {
 
   #list(...words: string[]): readonly string[] {
     return (this.run(...words) ?? '').split('\0').filter((name) => name !== '');
+  }
+
+  /** Lets later pushes have options, and come from a shallow clone. */
+  configure(): void {
+    for (const name of receiveSettings) if (this.run('config', name) !== 'true') this.run('config', name, 'true');
+  }
+
+  isAncestor(earlier: string, later: string): boolean {
+    return this.run('merge-base', '--is-ancestor', earlier, later) !== null;
+  }
+
+  /** Whether a branch may point to the commit. git makes the same check. */
+  hasHistoryOf(commit: string): boolean {
+    return this.run('rev-list', '--objects', '--quiet', commit, '--not', '--all') !== null;
+  }
+
+  /**
+   * Links the objects of a push into the repository, as git does after the pre-receive hook. git drops its quarantine folder if the
+   * connection is lost, and later pushes need the commit of a release to tell code from data.
+   */
+  keepObjects(quarantine: string): void {
+    // git takes a pack for complete as soon as its index exists.
+    for (const path of ['[0-9a-f][0-9a-f]/*', 'pack/*.pack', 'pack/*.idx'].flatMap((one) =>
+      globSync(one, { cwd: quarantine }),
+    )) {
+      const target = join(this.folder, 'objects', path);
+      mkdirSync(dirname(target), { recursive: true });
+      try {
+        linkSync(join(quarantine, path), target);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+      }
+    }
   }
 
   /** Empty if there is no such commit. */
@@ -44,7 +91,10 @@ export class GitRepository {
 
   /** The files at or below `path` that any commit has had. */
   listFormerFiles(path: string): readonly string[] {
-    return this.#list('log', '--all', '--format=', '--name-only', '--no-renames', '-z', '--', path);
+    // One by one, because the history of a shallow push cannot be read until git has accepted the push.
+    return ['--all', this.#pushed ?? []]
+      .flat()
+      .flatMap((commits) => this.#list('log', commits, '--format=', '--name-only', '--no-renames', '-z', '--', path));
   }
 
   #hash(file: string): string | null {

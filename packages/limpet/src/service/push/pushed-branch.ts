@@ -1,0 +1,97 @@
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { realOf, statOf } from '../changes.ts';
+import { commitOf } from './release-record.ts';
+import type { GitRepository } from './repository.ts';
+import type { PushSite } from './site.ts';
+
+/*
+ * Keeps the branch at the commit that is deployed. git runs a pre-receive hook before it moves the branch, and moves it only if the hook
+ * succeeds. It runs a post-receive hook afterwards, and ignores that hook's exit code.
+ */
+
+export const branch = 'refs/heads/main';
+
+/** One line of a hook's input. Null stands for a branch that does not exist. */
+export interface BranchUpdate {
+  readonly before: string | null;
+  readonly commit: string;
+}
+
+export interface PushedBranch {
+  /** Call with the lock of pushes. Returns why the commit must not be deployed, or null. */
+  check(): Promise<string | null>;
+  /** Call before the lock is released. */
+  finish(isDeployed: boolean): Promise<void>;
+}
+
+/** How long git may take to move the branch after its hook has ended. Only a push whose git has died just then takes longer. */
+const updateMsMax = 30_000;
+const pollMs = 50;
+
+const tipOf = (repository: GitRepository): string | null => repository.run('rev-parse', '--verify', '--quiet', branch);
+
+export const isForced = (repository: GitRepository, { before, commit }: BranchUpdate): boolean =>
+  before !== null && !repository.isAncestor(before, commit);
+
+/** For a pre-receive hook. Call it at once, while this process still has git's variables. */
+export function beforeUpdate(repository: GitRepository, update: BranchUpdate, quarantine: string): PushedBranch {
+  const { before, commit } = update;
+  const acceptedFile = join(repository.folder, 'limpet-accepted');
+  const objection = findObjection(repository, update);
+  if (objection === null) repository.keepObjects(quarantine);
+  return {
+    async check() {
+      if (objection !== null) return objection;
+      // The hook of the last push has released the lock before git has moved the branch.
+      const acceptedMs = statOf(acceptedFile)?.mtimeMs ?? 0;
+      const isPending = (): boolean =>
+        Math.abs(Date.now() - acceptedMs) < updateMsMax && tipOf(repository) !== readFileSync(acceptedFile, 'utf8');
+      while (isPending()) await sleep(pollMs);
+      rmSync(acceptedFile, { force: true });
+      const tip = tipOf(repository);
+      if (tip === before) return null;
+      return tip === commit
+        ? 'an earlier push has deployed this commit meanwhile'
+        : 'another push has changed main meanwhile. Pull, and push again';
+    },
+    async finish(isDeployed) {
+      if (!isDeployed) return;
+      if (await tellGit(`Commit ${commit.slice(0, 12)} is accepted.`)) writeFileSync(acceptedFile, commit);
+      // Only git can record where the history of a shallow push ends. The next push then moves the branch.
+      else if (repository.hasHistoryOf(commit)) repository.run('update-ref', branch, commit, before ?? '');
+    },
+  };
+}
+
+/** git runs the hook also for a push that it is going to reject, which must not be deployed. */
+function findObjection(repository: GitRepository, update: BranchUpdate): string | null {
+  if (repository.run('cat-file', '-t', update.commit) !== 'commit') return 'main can only point to a commit';
+  if (!repository.hasHistoryOf(update.commit))
+    return 'the repository did not accept shallow clones yet, or the push is incomplete. Push again';
+  const deniesForce = repository.run('config', '--type=bool', 'receive.denyNonFastForwards') === 'true';
+  return deniesForce && isForced(repository, update) ? 'receive.denyNonFastForwards forbids a forced push' : null;
+}
+
+/** Prints the line, and resolves with whether git still reads the hook's output. git dies when it notices a lost connection. */
+const tellGit = (line: string): Promise<boolean> =>
+  new Promise((resolve) => process.stdout.write(`${line}\n`, (error) => resolve(!error)));
+
+/** For a post-receive hook. */
+export function afterUpdate(repository: GitRepository, { before, commit }: BranchUpdate, site: PushSite): PushedBranch {
+  return {
+    check: async () => (tipOf(repository) === commit ? null : 'a later push has replaced this one'),
+    /** Moves the branch back, unless a later push has moved it on. Otherwise git would call the same push up to date. */
+    async finish(isDeployed) {
+      if (isDeployed) return;
+      // The commit before may be that of a push which has failed while this one waited.
+      const current = commitOf(realOf(site.current) ?? '');
+      const deployed =
+        current === undefined ? null : repository.run('rev-parse', '--verify', '--quiet', `${current}^{commit}`);
+      const target =
+        deployed !== null && deployed !== commit && repository.isAncestor(deployed, commit) ? deployed : before;
+      repository.run('update-ref', ...(target === null ? ['-d', branch] : [branch, target]), commit);
+    },
+  };
+}
