@@ -63,7 +63,7 @@ describe('the build of a push', () => {
   test('runs the package manager of the lock file, and says if that is missing', async () => {
     const { at, sh } = await makeSite();
     const addProgram = (name: string, version: string): void => {
-      const text = `#!/bin/sh\n[ "$1" != --version ] || exec echo ${version}\necho ${name} "$@" >>calls\n${linkLimpet}\n`;
+      const text = `#!/bin/sh\n[ "$1" != --version ] || { echo ${version}; exit; }\necho ${name} "$@" >>calls\n${linkLimpet}\n`;
       write(at(`bin/${name}`), text);
       chmodSync(at(`bin/${name}`), 0o755);
     };

@@ -113,7 +113,7 @@ export async function readRunVariables(call: Invocation, release: string): Promi
 
 function setVariables(variables: NodeJS.ProcessEnv): void {
   for (const name of Object.keys(process.env)) delete process.env[name];
-  Object.assign(process.env, variables);
+  for (const [name, value] of Object.entries(variables)) process.env[name] = value;
 }
 
 async function findLaunch(call: Invocation, release: string | null): Promise<Launch> {
