@@ -1,4 +1,4 @@
-import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
@@ -6,17 +6,20 @@ import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/c
 import { runLimpet } from '../support/command.ts';
 import { eventOf, savedFiles } from '../support/full-stop.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
-import { checkAll } from '../support/takeover.ts';
+import { isRunning } from '../support/processes.ts';
+import { checkAll, killSupervisor, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** A cluster whose run directory is a disk of its own, of 4 MB: a mount that only its processes see. */
-async function startOnSmallDisk(): Promise<{ readonly cluster: SpawnedCluster; readonly filler: string }> {
+async function startOnSmallDisk(
+  flags: readonly string[] = [],
+): Promise<{ readonly cluster: SpawnedCluster; readonly filler: string }> {
   const folder = temporaryFolder();
   const runDir = join(folder, '.limpet');
   mkdirSync(runDir, { mode: 0o700 });
   const script = 'mount -t tmpfs -o size=4m,mode=700 none "$0" && exec "$@"';
   const through = (command: readonly string[]) => ['unshare', '-Urm', 'sh', '-c', script, runDir, ...command];
-  const cluster = await startCluster({ folder, through, nodes: 2 });
+  const cluster = await startCluster({ folder, through, flags, nodes: 2 });
   return { cluster, filler: join(`/proc/${cluster.supervisor.pid}/root`, runDir, 'filler') };
 }
 
@@ -70,6 +73,30 @@ test('a stop on a full disk exits with 1, and says how many sessions were not sa
     why: expect.stringContaining('ENOSPC'),
     msg: expect.stringMatching(/^60 sessions not saved/),
   });
+});
+
+test('a job starts again on a full disk, and the next supervisor does not start it beside that run', async () => {
+  const file = join(temporaryFolder(), 'pids');
+  writeFileSync(file, '');
+  const pids = (): readonly number[] => readFileSync(file, 'utf8').split('\n').slice(0, -1).map(Number);
+  const flags = ['--job', `echo $$ >>${file}; exec sleep 600`];
+  const { cluster, filler } = await startOnSmallDisk(flags);
+  await waitUntil(() => pids().length === 1, { what: 'the first run' });
+  // The second and the third run are recorded on a full disk.
+  for (const count of [2, 3]) {
+    fill(`${filler}${count}`);
+    process.kill(Number(pids().at(-1)), 'SIGKILL');
+    await waitUntil(() => pids().length === count, { what: 'the next run' });
+  }
+  const pid = Number(pids().at(-1));
+  const root = `/proc/${pid}/root${cluster.runDir}`;
+  await killSupervisor(cluster);
+  rmSync(join(root, 'filler2'));
+  const enter = ['nsenter', '-U', '-m', '--preserve-credentials', `--wd=${cluster.folder}`, '-t', String(pid)];
+  const next = await startAgain(cluster, { flags, nodes: 2, through: (command) => [...enter, ...command] });
+  expect((await next.status()).jobs).toMatchObject([{ state: 'running', pid }]);
+  await next.stop();
+  expect([pids().length, isRunning(pid)]).toEqual([3, false]);
 });
 
 /** A cluster with 64 MB of shared memory of its own, as Docker gives it. */

@@ -146,15 +146,16 @@ test('a reload knows the jobs by their lines, and keeps them if a line is wrong'
 
 test('a job that ignores its signal is killed, and none starts while it could not be recorded', async () => {
   const { site, cluster, pid } = await startWorker({ nodes: 1, flags: ['--kill-timeout', '500ms'] });
-  const draft = join(cluster.runDir, 'jobs.json.new');
-  mkdirSync(draft);
+  const drafts = ['new', 'link'].map((ending) => join(cluster.runDir, `jobs.json.${ending}`));
+  for (const draft of drafts) mkdirSync(draft);
+  await expect(operate(cluster, 'restart', 'j2')).rejects.toThrow('j2 cannot be started');
   site.hold();
-  await runLimpet(['restart', 'j1', '--run-dir', cluster.runDir]);
+  await expect(operate(cluster, 'restart', 'j1')).rejects.toThrow('j1 cannot be started');
   await printed(cluster, 'j1 was killed');
   await expectJob(cluster, 'j1', { failure: expect.stringContaining('j1 keeps failing') });
   expect(isRunning(pid)).toBe(false);
   await site.next('worker closes one');
-  rmdirSync(draft);
+  for (const draft of drafts) rmdirSync(draft);
   await site.next('worker begins one');
 });
 

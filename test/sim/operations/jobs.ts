@@ -158,6 +158,8 @@ export class ModelJobs {
     if (jobs.runs.some((run) => run.task === task)) world.fail('jobs', `${task} is started beside itself`);
     if (jobs.drained.has(job.name)) world.fail('jobs', `${job.name} is started although it is drained`);
     if (!world.isHealed && jobs.rng.chance(0.05)) {
+      // Either the spawn has failed, or the write of its record, after which the command does not begin.
+      if (jobs.rng.chance(0.5)) this.machine.recordStart(job, { pid: ++jobs.lastPid, startTime: null });
       scheduler.at(0, this.#supervisor.thread, () => this.step({ kind: 'gone', job }));
       return;
     }

@@ -10,7 +10,7 @@ import { startTimeOf } from '../base/proc.ts';
 import { type JobCommand, type JobEffect, type JobEvent, JobMachine } from '../rules/job-machine.ts';
 import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
-import { backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
+import { backgroundName, backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import { type ExitStatus, formatExit, type ProcessWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
@@ -61,6 +61,13 @@ export class Jobs {
 
   get isStopping(): boolean {
     return this.#jobs.some(({ run }) => run?.isStopping);
+  }
+
+  /** The names of those that `stop` would wait for. */
+  findRunning(): readonly string[] {
+    const names = this.#jobs.flatMap(({ name, run }) => (run === null ? [] : name));
+    const hasBackground = this.#isOpened && backgroundOf(this.#machine.stored).pids.length > 0;
+    return hasBackground ? [...names, backgroundName] : names;
   }
 
   has(name: string): boolean {
@@ -145,7 +152,11 @@ export class Jobs {
         environment.emit({ kind: 'operation', node: null, change: 'job', message: effect.text });
         break;
       case 'store':
-        this.#save(effect.isDurable);
+        try {
+          this.#save(effect.isDurable);
+        } catch (error) {
+          environment.warn(`no job starts while ${reasonOf(error)}`);
+        }
         break;
       default:
         unreachable(effect);
@@ -177,15 +188,22 @@ export class Jobs {
     const { shell } = command;
     const { pid } = shell;
     if (pid === undefined) return void (await command.exited);
+    const startTime = startTimeOf(pid);
+    const { startedAt } = this.#machine.recordStart(job, { pid, startTime, mark });
+    try {
+      this.#save(isScheduled(job));
+    } catch (error) {
+      // It still waits at the gate.
+      shell.kill('SIGKILL');
+      throw error;
+    }
     const watch = environment.watch.watch(pid);
     shell.on('exit', (code, signal) => watch.exited(code, signal));
-    const startTime = watch.startTime ?? startTimeOf(pid);
-    const { startedAt } = this.#machine.recordStart(job, { pid, startTime, mark });
     environment.table.nextIncarnation(job.name);
     void this.#follow(job, { pid, startTime }, command, watch);
     const begins = `${job.name} ${isScheduled(job) ? 'begins a run' : 'starts'}`;
     writeLog(logFd, `limpet: ${begins} at ${new Date(startedAt).toLocaleString('sv')}\n`);
-    shell.stdin?.on('error', () => watch.check()).end(this.#save(isScheduled(job)) ? '\n' : '');
+    shell.stdin?.on('error', () => watch.check()).end('\n');
     this.#perform({ kind: 'report', text: `${begins} with the code of ${version.name} (pid ${pid})` });
   }
 
@@ -228,14 +246,12 @@ export class Jobs {
       );
   }
 
-  #save(isDurable: boolean): boolean {
-    const { run, warn } = this.#environment;
+  #save(isDurable: boolean): void {
+    const { run } = this.#environment;
     try {
       writeJobs(run, this.#machine.stored, isDurable);
-      return true;
     } catch (error) {
-      warn(`no job starts while ${run.jobs} cannot be written: ${reasonOf(error)}`);
-      return false;
+      throw new Error(`${run.jobs} cannot be written: ${reasonOf(error)}`, { cause: error });
     }
   }
 
@@ -250,7 +266,7 @@ export class Jobs {
     this.#step({ kind: 'stop' });
     if (this.#background === null) {
       const group = backgroundOf(this.#machine.stored);
-      this.#background = { group, ending: this.#end("a job's background process", group, null) };
+      this.#background = { group, ending: this.#end(backgroundName, group, null) };
     }
     await Promise.all([this.#background.ending, ...[...this.#runs.values()].map(({ ended }) => ended)]);
   }

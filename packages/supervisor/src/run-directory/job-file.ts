@@ -1,14 +1,21 @@
 import { parseJobLine } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { createMark, type EndOptions, ProcessGroup, withOneScan } from '@limpet/transport';
-import { readJson, replaceFile } from '../base/files.ts';
+import { readJson } from '../base/files.ts';
 import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
+import { replaceReservedFile } from './reserved-file.ts';
 import { isCopy, type RunDirectory } from './run-directory.ts';
 
-/** Throws if the file cannot be written. `durable`: it also outlasts a power failure. */
-export const writeJobs = ({ jobs: path }: RunDirectory, stored: StoredJobs, durable: boolean): void =>
-  replaceFile(path, `${JSON.stringify({ ...stored, boot: bootId() })}\n`, durable);
+/** What a run and the record of its end add to a job, besides a second copy of its line. */
+const runBytes = 1_024;
+
+/** Also works on a full disk, where a job may have to make room. Throws if it fails. `durable`: the file also outlasts a power failure. */
+export function writeJobs({ jobs: path }: RunDirectory, stored: StoredJobs, durable: boolean): void {
+  const json = `${JSON.stringify({ ...stored, boot: bootId() })}\n`;
+  const { length } = stored.jobs;
+  replaceReservedFile(path, json, durable, length === 0 ? 0 : 2 * Buffer.byteLength(json) + length * runBytes);
+}
 
 /** Pids mean nothing after a reboot, and the processes in a copy of a run directory belong to the original. */
 export function readJobs(run: RunDirectory): StoredJobs {
@@ -48,6 +55,8 @@ export const endOptionsOf = ({ line }: JobRun, wasAsked: boolean): EndOptions =>
   wasAsked,
 });
 
+export const backgroundName = "a job's background process";
+
 /** What the runs that have ended have left in the background. */
 export const backgroundOf = ({ jobs, mark }: StoredJobs): ProcessGroup =>
   new ProcessGroup(
@@ -67,7 +76,7 @@ export function findOrphanedJobs(directory: RunDirectory) {
     run ? { name, group: groupOf(run), endOptions: endOptionsOf(run, run.isStopping) } : [],
   );
   const background = {
-    name: "a job's background process",
+    name: backgroundName,
     group: backgroundOf(stored),
     endOptions: { isTopFirst: false },
   };
