@@ -1,15 +1,18 @@
 import { expect, test } from 'vitest';
+import { fetchOnce } from '../../support/client.ts';
 import { OpenApiCoverage } from '../../support/openapi.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
 import { fetchAdmin } from '../../support/status.ts';
 import { killSupervisor } from '../../support/takeover.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
 
 test('a worker and a scheduled job run once through a death, a takeover, a deploy and a stop, and the owner sees them', async () => {
   const site = new JobSite();
   site.list(workerLine, '0 0 29 2 * node job.cjs report 3');
-  let cluster = await site.start();
+  const flags = ['--server-names', '127.0.0.1'];
+  let cluster = await site.start({ flags });
   const first = await site.next('worker begins one');
   await cluster.kill('n1');
   await cluster.settled();
@@ -24,7 +27,7 @@ test('a worker and a scheduled job run once through a death, a takeover, a deplo
   await expectJob(cluster, 'j1', { state: 'stopping' });
   await killSupervisor(cluster);
   await restart;
-  cluster = await site.start();
+  cluster = await site.start({ flags });
   await expectJob(cluster, 'j1', { state: 'stopping', restarts: 1 });
   site.letGo();
   await site.next('worker ends one', 'worker begins one');
@@ -44,7 +47,15 @@ test('a worker and a scheduled job run once through a death, a takeover, a deplo
   site.release('two');
   await operate(cluster, 'deploy', '--over', '0s');
   const last = await site.next(...replaced('one', 'two'));
-  await operate(cluster, 'stop');
-  await site.next('worker closes two', 'worker ends two');
+
+  // A site with a domain serves until its worker has finished.
+  site.hold();
+  const stopped = operate(cluster, 'stop');
+  await site.next('worker closes two');
+  await waitUntil(() => cluster.output().includes('the stop waits for j1 to exit'), { what: 'the notice' });
+  expect((await fetchOnce(cluster.url)).status).toBe(200);
+  site.letGo();
+  await stopped;
+  await site.next('worker ends two');
   expect(isRunning(last)).toBe(false);
 });
