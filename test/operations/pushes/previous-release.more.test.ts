@@ -16,6 +16,7 @@ describe('limpet rollback --previous', () => {
     const [one, commit] = [realpathSync(at('current')), (await sh('git rev-parse --short HEAD')).trim()];
     await pushRelease('two');
     const two = realpathSync(at('current'));
+    expect((await limpet('rollback')).stderr).toContain(`to commit ${commit} (one), run limpet rollback --previous`);
     write(at('one-is-broken'), '');
     expect(await limpet(...back)).toMatchObject({ code: 1, stderr: expect.stringContaining('no such table') });
     expect([await served(), realpathSync(at('current'))]).toEqual(['two', two]);
@@ -23,6 +24,7 @@ describe('limpet rollback --previous', () => {
     rmSync(at('one-is-broken'));
     const { stdout } = await limpet(...back, '--json');
     expect(JSON.parse(stdout)).toEqual({ done: true, commit, release: one, isServing: true, isChanged: true });
+    expect((await limpet('rollback')).stderr).toMatch(/no old version is kept: deploy its file/);
     const again = await limpet(...back);
     expect(again).toMatchObject({ code: 0, stdout: expect.stringContaining(`already: commit ${commit} (one) serves`) });
     expect([await served(), realpathSync(at('current'))]).toEqual(['one', one]);

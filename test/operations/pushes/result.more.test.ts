@@ -1,9 +1,13 @@
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { repositoryRoot } from '../../repository/tree.ts';
+import { fetchOnce } from '../../support/client.ts';
+import { readmeApp } from '../../support/docs/readme-app.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { limpet, makeSite, write } from './push-site.ts';
+import { limpet, makeSite, startSite, write } from './push-site.ts';
 
-/* What git and the branch say after a push. The sites have no cluster, so a release counts as deployed when it is installed. */
+/* What git and the branch say after a push. Without a cluster, a release counts as deployed when it is installed. */
 
 /** Its build notes the commit in `builds`, waits while `hold` exists, and fails while `broken` exists. */
 async function makeQuickSite() {
@@ -124,6 +128,19 @@ describe('git push', () => {
     await sh('git push production main');
     await expectAt(five);
     await sh(`${server} gc -q && ${server} fsck`);
+  });
+
+  test('prints each step once', async () => {
+    const { at, work, sh, cluster } = await startSite(2);
+    // Users move step by step only if the app has sessions.
+    symlinkSync(join(repositoryRoot, 'node_modules'), at('node_modules'));
+    write(join(work, 'app.mjs'), readmeApp);
+    await sh('git commit -qam sessions && OVER=0s git push production main');
+    await fetchOnce(cluster.url);
+    const output = await sh('git commit -q --allow-empty -m a && OVER=4s git push production main');
+    const steps = output.split('\n').flatMap((line) => /^remote: (\S.*?)\s*$/.exec(line)?.[1] ?? []);
+    expect(steps.filter((step) => step.includes('are moving'))).toHaveLength(1);
+    expect(steps).toEqual([...new Set(steps)]);
   });
 
   test('still deploys through a post-receive hook, and can be repeated there after a refusal', async () => {

@@ -26,6 +26,8 @@ export interface LongRunningCommand<Q extends Query> {
   isDone(status: Status): boolean;
   /** Returns the progress line. */
   describe(status: Status): string;
+  /** For a log: each different progress line is printed once, and once more if the app is slow to start. */
+  readonly printsStepsOnce?: boolean;
   /** Returns why the operation can no longer complete, or null. */
   failure?(status: Status): string | null;
   /** Printed before the result, whatever that is. */
@@ -51,7 +53,7 @@ export async function runToCompletion<Q extends Query>(
   const overdue = new Set<string>();
   const notices = new Set<string>();
   const readyPathStatuses = new Set<number>();
-  let printed = '';
+  const printed = new Set<string>();
   let printedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     const status = await ask('status', null);
@@ -93,13 +95,15 @@ export async function runToCompletion<Q extends Query>(
       const done = typeof operation.done === 'string' ? operation.done : operation.done(status);
       return printResult(call, { ...operation.fields, done: true, ms: takenMs, status }, [`${done} (${ms(takenMs)})`]);
     }
-    const line =
+    const [step, start] =
       ending.length > 0
-        ? `waiting for ${ending.join(' ')} to end (--kill-timeout)`
-        : operation.describe(status) + describeStart(status);
-    if (!asJson && line !== printed && performance.now() - printedAt >= printMs) {
-      call.screen.out(line);
-      printed = line;
+        ? [`waiting for ${ending.join(' ')} to end (--kill-timeout)`, '']
+        : [operation.describe(status), describeStart(status)];
+    const key = operation.printsStepsOnce ? `${step} ${start === ''}` : step + start;
+    if (!asJson && !printed.has(key) && performance.now() - printedAt >= printMs) {
+      call.screen.out(step + start);
+      if (!operation.printsStepsOnce) printed.clear();
+      printed.add(key);
       printedAt = performance.now();
     }
     await sleep(pollMs);

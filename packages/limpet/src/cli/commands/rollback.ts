@@ -1,6 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { verdicts } from '@limpet/core';
+import { LimpetError, verdicts } from '@limpet/core';
 import { foldersFrom } from '../../base/app/app-file.ts';
 import {
   clientCommand,
@@ -49,9 +49,10 @@ export const rollback = clientCommand({
     if (call.flags.has('--previous')) return await rollBackPush(call);
     if (call.flags.has('--leave')) throw usageError('--leave is for limpet rollback --previous');
     const ask = await connect(call);
-    const { appFile } = await ask('status', null);
+    const refuse = (error: unknown) => suggestPrevious(call, error);
+    const { appFile } = await ask('status', null).catch(refuse);
     const migrated = foldersFrom(appFile ?? '/').some(hasMigrated) ? [staysMigrated] : [];
-    const name = await ask('rollback', null);
+    const name = await ask('rollback', null).catch(refuse);
     return runToCompletion(call, {
       endsWorkers: true,
       ...verdicts.rollback(name),
@@ -66,6 +67,28 @@ export const rollback = clientCommand({
     });
   },
 });
+
+const noneKept = 'no old version is kept';
+
+/** Throws the error of a plain rollback, and mentions `--previous` if that has a release to return to. */
+async function suggestPrevious(call: Invocation, error: unknown): Promise<never> {
+  if (!(error instanceof LimpetError)) throw error;
+  const advice = await describePrevious(call).catch(() => null);
+  if (advice === null) throw error;
+  // The cluster would advise a deploy of the old file, which leaves the link `current` at the bad release.
+  if (error.message.includes(noneKept)) throw new LimpetError(error.code, { why: `${noneKept}. ${advice}` });
+  call.screen.err(advice);
+  throw error;
+}
+
+async function describePrevious(call: Invocation): Promise<string | null> {
+  const site = new PushSite(await findSiteFolder(call, await findRunDir(call)));
+  const status = await (await connect(call))('status', null).catch(() => null);
+  const [previous, serving] = [realOf(join(site.folder, 'previous')), site.releaseOf(status) ?? realOf(site.current)];
+  if (previous === null || previous === serving || status?.rollout) return null;
+  const release = describeRelease(new GitRepository(join(site.folder, 'repo.git')), previous);
+  return `To go back to ${release}, run limpet rollback --previous`;
+}
 
 async function rollBackPush(call: Invocation): Promise<0> {
   const { flags, screen } = call;
