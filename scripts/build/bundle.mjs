@@ -112,6 +112,13 @@ const builds = await Promise.all([
     outfile: join(bundle, 'trial.cjs'),
     format: 'cjs',
   }),
+  // A command of `--as-is` may run any version of Node.
+  build({
+    ...common,
+    entryPoints: [join(root, 'packages/worker/dist/next/next-cache-main.js')],
+    outfile: join(bundle, 'next-cache.cjs'),
+    format: 'cjs',
+  }),
 ]);
 const outputFiles = builds.flatMap((one) => one.outputFiles);
 

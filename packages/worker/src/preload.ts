@@ -21,4 +21,5 @@ if (run !== null) {
   if (run.loadedFiles) (await import('./process/loaded-files.ts')).listLoadedFiles(run.loadedFiles);
   const service = process.env.LIMPET_SERVICE_NAME;
   if (service) (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
+  if (service && run.runDir) (await import('./next/redirect-cache.ts')).redirectNextCache(run.runDir);
 }

@@ -4,6 +4,7 @@ import type { KillSignal, LimpetError } from '@limpet/core';
 import type { ProcessGroup } from '@limpet/transport';
 import { enableCompileCache } from '@limpet/transport/compile-cache';
 import { consumeIdentity } from './control/identity.ts';
+import { withNextCache } from './next/command-variables.ts';
 
 /** What the relay of `--as-is` needs beyond what an ordinary app has. */
 export interface RelayWorker {
@@ -39,10 +40,12 @@ export async function startRelayWorker(): Promise<RelayWorker> {
   ]);
   const { control, admission, stopper, group, writeCrashReport } = await startWorker(run);
   if (group === null) throw new Error('broken invariant: a relay without a process group');
+  const variables = { ...process.env, ...run.command.variables };
+  const runDir = process.env.LIMPET_SERVICE_NAME && run.runDir;
   return {
     settings: control.welcome,
     group,
-    environment: { ...process.env, ...run.command.variables },
+    environment: runDir ? withNextCache(variables, process.cwd(), runDir) : variables,
     warn: (text) => void control.send({ kind: 'warning', text }),
     fail({ code, message }) {
       control.send({ kind: 'failed', code, message });

@@ -15,6 +15,7 @@ import {
   sourcePattern,
 } from './file-kinds.ts';
 import { accountOf, asUser, tryProgram } from './machine.ts';
+import { isNextOutput } from './next-output.ts';
 
 /* Finds the files in an app's folder that belong to the installation, and not to the code. All paths are relative to that folder. */
 
@@ -161,7 +162,7 @@ export function findOwnFiles(
   const content = tracked.filter((path) => !isPlaceholder(path));
   walk(root, (path, isFolder) => {
     const [name, whole, depth] = [basename(path), join(root, path), path.split(sep).length];
-    if (isSkipped(name)) return false;
+    if (isSkipped(name) || (isFolder && isNextOutput(root, path))) return false;
     if (isFolder) {
       const isData = isDataFolder(root, path, content, isOutsideGit, isIgnored);
       if (isData) data.push(path);

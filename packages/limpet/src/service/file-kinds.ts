@@ -2,6 +2,7 @@ import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { foldersFrom } from '../base/app/app-file.ts';
 import { statOf } from './changes.ts';
+import { isNextFile } from './next-output.ts';
 
 /* Judges what is data, by the name, the place and the first bytes of a file. The install and a push both ask here. */
 
@@ -79,6 +80,8 @@ export const isInPackages = (path: string): boolean => isIn(/^node_modules$/, pa
 
 /** The database or the folder of uploads to which the file belongs, or null. Both paths are relative to `root`. */
 export function findDatabaseOrUploads(root: string, path: string): string | null {
+  // Turbopack's cache is a database, and a page may be called uploads.
+  if (isNextFile(root, path)) return null;
   const folders = foldersAbove(path);
   const database = folders.find((folder) => isDatabaseFolder(join(root, folder)));
   if (database !== undefined) return database;

@@ -9,9 +9,10 @@ import { besideRelease, firstRelease, recordMade } from '../push/release-record.
 import { receiveSettings } from '../push/repository.ts';
 import type { ServicePlan } from '../service-files.ts';
 import { limited } from './ask-limpet.ts';
+import { copyNextCaches } from './next-builds.ts';
 
 /** Makes the repository, and a first release from the app's folder. Call it as the service's user. */
-export function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, changes: Changes): void {
+export function prepareReleases({ name, folder, runDir }: ServicePlan, own: OwnFiles, changes: Changes): void {
   const state = stateFolderOf(name);
   const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
   if (statOf(repositoryOf(name)) === undefined) {
@@ -29,6 +30,7 @@ export function prepareReleases({ name, folder }: ServicePlan, own: OwnFiles, ch
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
   changes.onUndo(() => [join(state, 'current'), first, besideRelease('made', first)].forEach(remove));
   copyWithout(['.git', '.limpet', ...shared], source, first);
+  copyNextCaches(runDir, source, first);
   recordMade(first);
   symlinkSync(first, join(state, 'current'));
   changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);

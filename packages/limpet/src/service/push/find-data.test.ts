@@ -165,3 +165,31 @@ test('takes a new link to a folder outside the release for data, and only names 
   const links = { photos: join(site, 'disk'), inner: 'app.js', broken: 'nowhere' };
   expect(compare({}, { links })).toEqual({ data: ['photos'], others: ['broken', 'inner'] });
 });
+
+describe('a build of Next.js', () => {
+  const buildIn = (folder: string): Files =>
+    Object.fromEntries(
+      [
+        'BUILD_ID',
+        'routes-manifest.json',
+        'cache/turbopack/v16/CURRENT',
+        'cache/turbopack/v16/00000001.sst',
+        'server/app/uploads/page.js',
+        'server/route-cache/k/$/avatars/1.html',
+        'static/media/logo.png',
+      ].map((path) => [join(folder, path), 'built']),
+    );
+
+  test.each(['.next', 'apps/web/.next', '.build'])('has no data in %s, whether copied or written', (folder) => {
+    const copied = compare({}, { made: { ...code, ...buildIn(folder) }, name: firstRelease });
+    expect(JSON.stringify([copied, compare(buildIn(folder)).data])).not.toContain(folder);
+    expect(findOwnFiles(join(site, 'releases', firstRelease), []).data.join()).not.toContain(folder);
+  });
+
+  test.each(['.next/standalone/uploads/a.png', '.next/server/app/uploads/a.png', '.next/cache/app.db'])(
+    "stops a push for the app's own %s",
+    (path) => {
+      expect(compare({ ...buildIn('.next'), [path]: 'data' }).data).toHaveLength(1);
+    },
+  );
+});

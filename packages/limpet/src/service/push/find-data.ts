@@ -14,6 +14,7 @@ import {
   plainUploadsPattern,
   sourcePattern,
 } from '../file-kinds.ts';
+import { isNextFile } from '../next-output.ts';
 import { isSameFile } from '../shared-files.ts';
 import { isSuperseded } from './handover.ts';
 import { commitOf, isLinkToShared, type ReleaseRecord, readRecord } from './release-record.ts';
@@ -127,6 +128,7 @@ class UsedRelease {
     if (isLink && isLinkToShared(this.#folder, path)) return this.#isNoLongerShared(path) ? 'data' : 'safe';
     const isNew = !this.#isUnchanged(path);
     if (!isNew && (this.#commit !== undefined || isInPackages(path))) return 'code';
+    if (isNextFile(this.#folder, path)) return isNew ? 'others' : 'code';
     const [file, next] = [join(this.#folder, path), realOf(join(this.#next.folder, path))];
     if (isLink) return isNew ? this.#classifyLink(path, next) : 'code';
     const stat = statOf(file);

@@ -1,0 +1,76 @@
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { printable } from '@limpet/core';
+import { listCacheFolders } from '@limpet/worker/next-cache';
+import { isInside, outermost, pathBelow, walk } from '../app-files.ts';
+import { type Changes, realOf, statOf } from '../changes.ts';
+import { dataFolderPattern, isDatabaseFile, isUploadFolder } from '../file-kinds.ts';
+import { runProgram } from '../machine.ts';
+import { isNextOutput, pathInNextBuild } from '../next-output.ts';
+import { isOwnLink, type SharedPlaces } from '../shared-files.ts';
+
+/* Gives each release a build of Next.js of its own. Call all of it as the service's user. */
+
+/** The pages that the app has revalidated so far would otherwise go back to those of the build. */
+export function copyNextCaches(runDir: string, folder: string, release: string): void {
+  for (const { path, build } of listCacheFolders(runDir)) {
+    const inside = build && pathBelow(folder, build);
+    const parts = ['server', 'cache'].map((name) => join(path, name)).filter(existsSync);
+    if (inside && parts.length > 0 && statOf(join(release, inside))?.isDirectory())
+      runProgram(['cp', '-R', '--preserve=timestamps', '-t', join(release, inside), ...parts]);
+  }
+}
+
+/** The uploads and databases that the app keeps in a shared folder of Next.js, relative to the app's folder. */
+export function findDataInBuild({ state, current }: SharedPlaces, path: string): readonly string[] {
+  const home = realOf(join(state, 'shared', path));
+  const data: string[] = [];
+  if (home === null) return data;
+  walk(home, (below, isFolder) => {
+    const [whole, own] = [join(home, below), join(path, below)];
+    if (basename(below) === 'node_modules') return false;
+    const isData = isFolder ? isUploadFolder(whole) || dataFolderPattern.test(basename(below)) : isDatabaseFile(whole);
+    if (!isData || isNextOutput(current, own)) return true;
+    data.push(own);
+    return false;
+  });
+  return outermost(data);
+}
+
+/** Copies the folder or file `from` to `to`, except the paths in `skipped`. */
+function copyWithout(from: string, to: string, skipped: readonly string[], changes: Changes): void {
+  if (skipped.includes(from)) return;
+  if (!skipped.some((one) => isInside(one, from))) return void runProgram(['cp', '-aT', from, to]);
+  changes.makeFolder(to);
+  for (const name of readdirSync(from)) copyWithout(join(from, name), join(to, name), skipped, changes);
+}
+
+/**
+ * Replaces each release's symlink at `path` with a copy, and leaves the shared folder as it is. `data` stays shared. The service must not
+ * run meanwhile.
+ */
+export function unshareNextOutput(places: SharedPlaces, path: string, data: readonly string[], changes: Changes): void {
+  const { state, releases, current } = places;
+  const home = join(state, 'shared', path);
+  const linked = releases.filter((release) => isOwnLink(state, join(release, path), path));
+  // Nothing tells which release has rendered a cached page, and Next.js fills these folders again.
+  const inside = pathInNextBuild(current, path) ?? '';
+  const caches = linked.length > 1 ? ['cache', 'server/route-cache'] : [];
+  const sources = linked.map((release) => realOf(join(release, path)));
+  for (const [at, release] of linked.entries()) {
+    const [own, source = null] = [join(release, path), sources[at]];
+    changes.remove(own);
+    changes.onUndo(() => rmSync(own, { recursive: true, force: true }));
+    if (source === null || caches.some((cache) => isInside(inside, cache))) continue;
+    const skipped = [
+      ...data.flatMap((one) => pathBelow(path, one) ?? []),
+      ...caches.flatMap((cache) => pathBelow(inside || '.', cache) ?? []),
+    ].flatMap((one) => ['', '-wal', '-shm', '-journal'].map((ending) => join(source, one + ending)));
+    copyWithout(source, own, skipped, changes);
+  }
+  const stays = statOf(home) === undefined ? '' : ` The old copy stays in ${home}`;
+  const shared = data.length === 0 ? '' : `, and has the shared ${data.join(', ')}`;
+  changes.say(
+    printable(`each release now has its own ${path}, because Next.js makes it for one build.${stays}${shared}`),
+  );
+}
