@@ -53,13 +53,19 @@ export class JobSite {
     writeFileSync(join(this.folder, 'limpet.config.json'), JSON.stringify({ job, killTimeout: '1m' }));
   }
 
-  start({ env, flags = [], ...options }: SpawnedClusterOptions = {}): Promise<SpawnedCluster> {
+  /** `hasReleaseConfig`: each release has its own configuration file, in place of the one that `list` writes. */
+  start({
+    env,
+    flags = [],
+    hasReleaseConfig = false,
+    ...options
+  }: SpawnedClusterOptions & { hasReleaseConfig?: boolean } = {}): Promise<SpawnedCluster> {
     const { folder } = this;
     return startCluster({
       folder,
       app: 'app.cjs',
       nodes: 2,
-      flags: ['--config', join(folder, 'limpet.config.json'), ...flags],
+      flags: hasReleaseConfig ? flags : ['--config', join(folder, 'limpet.config.json'), ...flags],
       env: { SITE: folder, ...env },
       through: (command) => ['sh', '-c', 'cd current && exec "$@"', '-', ...command],
       ...options,

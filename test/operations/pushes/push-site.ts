@@ -37,8 +37,8 @@ export async function makeSite(files: Readonly<Record<string, string>> = {}) {
   };
   await sh(`git init -qb main && git config user.name a && git config user.email a@localhost && git add -A
     git init -q --bare ${site}/repo.git && git remote add production ${site}/repo.git`);
-  const writeHook = (flags = '', name = 'pre-receive'): void => {
-    const hook = `#!/bin/sh\nexec ${process.execPath} ${limpet} receive ${flags} app.mjs\n`;
+  const writeHook = (flags = '', name = 'pre-receive', app = 'app.mjs'): void => {
+    const hook = `#!/bin/sh\nexec ${process.execPath} ${limpet} receive ${flags} ${app}\n`;
     writeFileSync(join(site, 'repo.git/hooks', name), hook, { mode: 0o755 });
   };
   writeHook();

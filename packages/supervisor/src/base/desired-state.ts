@@ -46,6 +46,8 @@ export interface AppProgram {
   /** Only their paths are stored, because they contain secrets. */
   readonly envFiles?: readonly string[];
   readonly release?: ReleaseLink;
+  /** It is the `app` of its own configuration file, so it takes no arguments and no folder from the `app` of another release. */
+  readonly isOfConfig?: true;
 }
 
 /** A session id can encode this many versions. */

@@ -46,4 +46,6 @@ export interface StoredJobs {
   restarts: number;
   /** The first part of the mark of each run, by which a stop finds what the runs have left in the background. */
   mark?: string | undefined;
+  /** The lines of drained jobs that the serving release lacks. */
+  absentDrained?: readonly string[];
 }

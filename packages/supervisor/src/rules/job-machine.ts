@@ -9,8 +9,10 @@ import {
   decideJob,
   findEndsEveryMs,
   findJobFailure,
+  findJobFolder,
   findJobVersion,
   isScheduled,
+  keepDrains,
   recordEnd,
   renumber,
 } from './jobs.ts';
@@ -50,8 +52,10 @@ export type JobEffect =
   | { readonly kind: 'store'; readonly isDurable: boolean };
 
 interface JobSurroundings {
-  /** The values of `--job`. A reload brings another array. */
-  readonly lines: readonly string[];
+  /** The values of `--job`. A reload brings another array. While they are not known, the jobs stay as they are, and none starts. */
+  readonly lines: readonly string[] | null;
+  /** Each release has its own lines. */
+  readonly isOfReleases?: boolean;
   /** Since the epoch. */
   readonly nowMs: number;
   readonly monotonicMs: number;
@@ -190,8 +194,8 @@ export class JobMachine {
       if (job.run !== null && !hasProcesses(job.run)) recordEnd(job, job.run.exit ?? this.#exitOf(job, 'unknown'));
       else if (job.run?.isStopping) this.#effects.push({ kind: 'end', job, signal: null, wasAsked: true });
     }
-    if (!isTakeover && stored.jobs.every(({ run }) => run === null)) {
-      stored.jobs = applyLines(stored.jobs, lines, nowMs);
+    if (!isTakeover && lines !== null && stored.jobs.every(({ run }) => run === null)) {
+      this.#applyLines(lines);
       renumber(stored.jobs, lines);
     }
     this.#isOpen = true;
@@ -289,13 +293,21 @@ export class JobMachine {
 
   #followLines(): void {
     const { stored } = this;
-    const { lines, nowMs } = this.#now;
+    const { lines } = this.#now;
     const before = stored.jobs;
+    if (lines === null) return;
     if (this.#lines === lines && before.every(({ isListed, run }) => isListed || run !== null)) return;
     this.#lines = lines;
-    stored.jobs = applyLines(before, lines, nowMs);
+    this.#applyLines(lines);
     for (const job of before) if (!stored.jobs.includes(job)) this.#effects.push({ kind: 'forget', job });
     if (before.length + stored.jobs.length > 0) this.#store();
+  }
+
+  #applyLines(lines: readonly string[]): void {
+    const { stored } = this;
+    const before = stored.jobs;
+    stored.jobs = applyLines(before, lines, this.#now.nowMs);
+    if (this.#now.isOfReleases) stored.absentDrained = keepDrains(before, stored.jobs, stored.absentDrained ?? []);
   }
 
   #followCode(): void {
@@ -308,16 +320,15 @@ export class JobMachine {
       this.#store();
     }
     const version = findJobVersion(desired.now, lastRecall?.version);
-    // Until a restart has succeeded, the main version has a folder that it may lose again.
-    const formerFolder = restarts.find(({ folder }) => folder !== undefined)?.folder;
-    const folder = version === desired.main ? (formerFolder ?? version.folder) : version?.folder;
+    const folder = version && findJobFolder(desired.now, version);
     this.#code = version && JSON.stringify([version.name, version.versionSlot, folder, stored.restarts]);
     if (version === null) this.#servedCode = null;
     else if (workers.some(({ slot, readyAt }) => readyAt !== null && version.nodes.includes(slot.id)))
       this.#servedCode = this.#code;
     // The files on disk may be those that are being tried.
-    const isOnTrial = stored.isRestarting || formerFolder !== undefined || rollout?.kind === 'stop-first';
-    this.#version = this.#servedCode === this.#code && !isOnTrial ? version : null;
+    const isOnTrial =
+      stored.isRestarting || restarts.some((one) => one.folder !== undefined) || rollout?.kind === 'stop-first';
+    this.#version = this.#servedCode === this.#code && !isOnTrial && this.#now.lines !== null ? version : null;
   }
 
   /** Another job, whose run may be this one's from before an edit. */

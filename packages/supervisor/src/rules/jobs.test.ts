@@ -8,6 +8,7 @@ import {
   findJobFailure,
   findJobVersion,
   type JobFacts,
+  keepDrains,
   recordEnd,
 } from './jobs.ts';
 
@@ -204,6 +205,18 @@ describe('a changed list', () => {
       { name: 'a', isDrained: true },
       { name: 'b', isDrained: false },
     ]);
+  });
+
+  test.each([
+    ['its name', 'mail: old', 'mail: moved'],
+    ['its command', 'send', 'mail: send'],
+  ])('drains a job that a later release brings back under %s, and only once', (_, line, back) => {
+    const first = applyLines([], [line], 0).map((job) => ({ ...job, isDrained: true }));
+    const second = applyLines(first, ['other: work'], 0);
+    const absent = keepDrains(first, second, []);
+    const third = applyLines(second, [back, 'other: work'], 0);
+    expect(keepDrains(second, third, absent)).toEqual([]);
+    expect(third.filter(({ isDrained }) => isDrained)).toMatchObject([{ line: back }]);
   });
 
   test('keeps a removed job while it runs', () => {

@@ -35,6 +35,12 @@ export function findJobVersion(desired: DesiredState, recalled: string | undefin
   return rollout.from === main.name && recalled === main.name ? null : main;
 }
 
+/** The release whose code the jobs of this version run. Until a restart has succeeded, the main version may lose its new folder again. */
+export function findJobFolder({ versions, restarts }: DesiredState, version: AppVersion): string | undefined {
+  const former = version === versions[0] ? restarts.find(({ folder }) => folder !== undefined)?.folder : undefined;
+  return former ?? version.folder;
+}
+
 const isNamed = (line: string): boolean => parseJobLine(line).name !== null;
 const commandOf = (line: string): string => parseJobLine(line).command;
 const byName = new Intl.Collator('en', { numeric: true }).compare;
@@ -81,6 +87,23 @@ export function applyLines(jobs: readonly JobRecord[], lines: readonly string[],
     if (run !== null && !(isListed && (run.line === line || isNamed(line))))
       run.awaitedBy = [...new Set([...(run.awaitedBy ?? []), ...fresh])];
   return kept.sort((a, b) => byName(a.name, b.name));
+}
+
+/**
+ * A release may lack a drained job that a rollback or a later release brings back. This drains the new jobs that one of the `absent` lines
+ * stands for, and returns the lines of the drained jobs that are absent now.
+ */
+export function keepDrains(
+  before: readonly JobRecord[],
+  after: readonly JobRecord[],
+  absent: readonly string[],
+): readonly string[] {
+  const isSame = (line: string, job: JobRecord): boolean =>
+    parseJobLine(line).name === job.name || commandOf(line) === commandOf(job.line);
+  const added = after.filter((job) => !before.includes(job));
+  for (const job of added) if (absent.some((line) => isSame(line, job))) job.isDrained = true;
+  const removed = before.filter((job) => job.isDrained && !after.includes(job)).map(({ line }) => line);
+  return [...absent, ...removed].filter((line) => !after.some((job) => job.isDrained && isSame(line, job)));
 }
 
 /** Gives the jobs without a name their numbers in the order of the lines. Call only while none runs. */

@@ -169,6 +169,7 @@ export function readProgram(value: unknown): AppProgram | null {
     cwd,
     envFiles,
     release,
+    isOfConfig,
   } = Object(value) as { readonly [key in keyof AppProgram]?: unknown };
   if (typeof file !== 'string' || !Array.isArray(nodeArgs)) return null;
   const { link, folder } = Object(release) as { readonly [key in keyof ReleaseLink]?: unknown };
@@ -182,5 +183,6 @@ export function readProgram(value: unknown): AppProgram | null {
     ...(typeof cwd === 'string' && { cwd }),
     ...(Array.isArray(envFiles) && envFiles.length > 0 && { envFiles: envFiles.map(String) }),
     ...(typeof link === 'string' && typeof folder === 'string' && { release: { link, folder } }),
+    ...(isOfConfig === true && { isOfConfig }),
   };
 }

@@ -12,7 +12,7 @@ import { badCommand } from '../base/events.ts';
  */
 
 /** All that a worker of one version is started with, except the variables of `VersionVariables`. */
-export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease' | 'env'>;
+export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease' | 'releaseConfig' | 'bare' | 'env'>;
 
 /** Moves a path, or the path in a flag or URL, from the release to `folder`. */
 function inFolder(text: string, release: ReleaseLink | undefined, folder: string | null): string {
@@ -54,7 +54,8 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
   const startFolder = release?.link === app.release?.link ? folder : targetOf(app.release);
   const shared = (text: string): string => inFolder(text, app.release, startFolder);
   const file = own(program?.file ?? app.file);
-  const cwd = program?.cwd === undefined ? shared(app.cwd) : own(program.cwd);
+  const base = (program?.isOfConfig && app.bare) || app;
+  const cwd = program?.cwd === undefined ? shared(base.cwd) : own(program.cwd);
   const missing = [folder, cwd, dirname(file)].find((path) => path !== null && !existsSync(path));
   if (missing !== undefined) throw new Error(`its folder ${missing} is missing: restore it, or deploy again`);
   const preload = new URL(inFolder(app.preload.href, app.firstRelease ?? app.release, startFolder));
@@ -63,8 +64,8 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
     file,
     cwd,
     ...(command !== undefined && { command }),
-    args: program?.args?.map(own) ?? app.args.map(shared),
-    nodeArgs: [...app.nodeArgs.map(shared), ...(program?.nodeArgs ?? []).map(own)],
+    args: program?.args?.map(own) ?? base.args.map(shared),
+    nodeArgs: [...base.nodeArgs.map(shared), ...(program?.nodeArgs ?? []).map(own)],
     preload: existsSync(preload) ? preload : ownFile(app.preload, app),
   };
 }
@@ -175,6 +176,9 @@ export function planStart(
   const { name, program } = last;
   // The options of this start are made for the one kind of app or for the other.
   if ((commandOf(app, last) === undefined) !== (app.command === undefined)) return { desired: fresh, warnings };
+  // The link has been moved while no cluster ran, and the configuration file of that release may name another app.
+  const isReplaced = program?.release?.link === release?.link && ![last.folder, withdrawn].includes(release?.folder);
+  if (app.bare !== undefined && isReplaced) return { desired: fresh, warnings };
   const folder = chooseFolder(app, last, withdrawn);
   const deployed: AppVersion = { ...initial.versions[0], name, program, ...(folder !== undefined && { folder }) };
   const [file, givenFile] = [fileOf(app, deployed), fileOf(app, given)];

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
-import { explainBareTime, type OptionReader, readEnvFile, whole } from '@limpet/config';
+import { explainBareTime, type OptionReader, readConfigFile, readEnvFile, whole } from '@limpet/config';
 import { type PinTarget, parseNodeId } from '@limpet/core';
 import type { Status, UpstreamStatus } from '@limpet/supervisor';
 import { resolveApp } from '../app/app-command.ts';
@@ -116,9 +116,22 @@ const runsAsIs = (call: Invocation): Promise<boolean> =>
 /** What the supervisor needs to start the version that the command names. Without a file, that is the running one's. */
 export async function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
   const program = written === undefined ? readSurroundings(call) : readProgram(call, written, await runsAsIs(call));
-  const version = call.flags.get('--name')?.[0] ?? null;
-  const isCwdImplied = 'command' in program && !call.flags.has('--cwd');
-  return { version, program, isCwdImplied, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
+  const isOfConfig = written !== undefined && written === (await readConfiguredApp(call).catch(() => undefined));
+  return {
+    version: call.flags.get('--name')?.[0] ?? null,
+    program: { ...program, ...(isOfConfig && { isOfConfig }) },
+    isCwdImplied: 'command' in program && !call.flags.has('--cwd'),
+    errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax),
+  };
+}
+
+/** The `app` of the configuration file in the command's folder, or of the one that `--config` names. */
+export async function readConfiguredApp({
+  flags,
+  folder,
+}: Pick<Invocation, 'flags' | 'folder'>): Promise<string | undefined> {
+  const [named] = flags.get('--config') ?? [];
+  return (await readConfigFile(named === undefined ? null : resolve(folder, named), folder))?.app;
 }
 
 export const readPercent = (call: Invocation, name: string, byDefault: number): number =>

@@ -15,15 +15,16 @@ import { afterUpdate, beforeUpdate, branch, isForced } from '../../service/push/
 import { testRelease } from '../../service/push/release-test.ts';
 import { dropGitVariables, GitRepository } from '../../service/push/repository.ts';
 import { absentCodes, PushSite } from '../../service/push/site.ts';
+import { listUnapplied } from '../output/release-settings.ts';
 import { readRunVariables } from './run.ts';
 
 export const receive: Command = {
   name: 'receive',
-  usage: "receive <file> [options] [-- the app's arguments]",
+  usage: "receive [<file>] [options] [-- the app's arguments]",
   summary: 'builds and deploys a git push; the pre-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
-  words: [1, 1],
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file, or else the "app" of that release\'s configuration file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
+  words: [0, 1],
   wordName: "the app's file in a release",
   options: [],
   flags: [
@@ -92,11 +93,8 @@ export const receive: Command = {
         commit,
         pushWords: [addressOf(folder, environment), refspec],
         app: words[0] ?? '',
-        deployWords: [
-          ...(environment.OVER ? ['--over', environment.OVER] : []),
-          ...words,
-          ...(rest.length === 0 ? [] : ['--', ...rest]),
-        ],
+        appWords: [...words, ...(rest.length === 0 ? [] : ['--', ...rest])],
+        deployFlags: environment.OVER ? ['--over', environment.OVER] : [],
         build,
         readAppVariables: (release) => readAppVariables(call, site, release),
         migration: skipsMigration ? undefined : migration,
@@ -104,6 +102,7 @@ export const receive: Command = {
         left: pushOptions.flatMap((option) => /^leave=(.+)/s.exec(option)?.[1] ?? []),
         say: screen.out,
       });
+      if (isDeployed) screen.lines(await listUnapplied(call, site));
       return isDeployed ? 0 : 1;
     } finally {
       await pushed.finish(isDeployed);

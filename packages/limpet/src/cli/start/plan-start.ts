@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { balancerEntry } from '@limpet/balancer/entry';
 import {
+  type AppOptions,
   buildConfig,
   type Config,
   planPools,
@@ -21,7 +22,7 @@ export interface StartRequest {
   readonly settings: Settings;
   readonly origins: ResolvedOptions['origins'];
   /** Null if the cluster has only pools. */
-  readonly app: AppCommand | null;
+  readonly app: (AppCommand & Pick<AppOptions, 'releaseConfig' | 'bare'>) | null;
   /** Variables for the app, besides those of this process. */
   readonly env: Readonly<Record<string, string>>;
 }

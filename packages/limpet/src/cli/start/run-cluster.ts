@@ -86,7 +86,7 @@ function handleSignals(act: (action: SignalAction) => void): void {
 
 /**
  * Starts a cluster, and resolves with the exit code when it has stopped, or with `failed` when it could not serve and the log has the
- * error. `readAgain` reads the options for a reload.
+ * error. `readAgain` reads the options for a reload, and `readJobs` the jobs of a release.
  */
 export async function runCluster(
   first: StartRequest,
@@ -94,6 +94,7 @@ export async function runCluster(
   planner: StartPlanner,
   log: StdoutLog,
   screen: Screen,
+  readJobs: ((release: string) => Promise<Config['job']>) | null,
 ): Promise<ExitCode | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
   const stopping = new AbortController();
@@ -161,7 +162,7 @@ export async function runCluster(
   /** Resolves with undefined if `signal` has ended the start. */
   const start = async (signal = stopping.signal): Promise<Cluster | undefined> => {
     failure = undefined;
-    return await startCluster(planner.plan(wanted), onEvent, signal, planAgain, forced.signal)
+    return await startCluster(planner.plan(wanted), onEvent, signal, planAgain, forced.signal, readJobs)
       .catch((error: unknown) => (signal.aborted ? undefined : Promise.reject(failure ?? error)))
       .finally(() => screen.progress(null));
   };

@@ -4,24 +4,31 @@ import { type Invocation, usageError } from '../../base/line/command.ts';
 import type { Service } from '../installed-services.ts';
 import { commandIn } from './choose-limpet.ts';
 import type { Place } from './choose-place.ts';
-import type { ServiceConfig } from './read-config.ts';
+import type { ServiceConfig, ServiceConfigs } from './read-config.ts';
 
 /** The words of `limpet start` that name the app. */
-export type AppWords = Pick<Service['start'], 'words' | 'rest'>;
+export type AppWords = Pick<Service['start'], 'words' | 'rest' | 'isAppInRelease'>;
 
-const hasApp = ({ words, rest }: AppWords): boolean => words.length + rest.length > 0;
+const hasApp = ({ words, rest, isAppInRelease }: AppWords): boolean =>
+  isAppInRelease === true || words.length + rest.length > 0;
 
-export function chooseApp(typed: AppWords, { file, settings }: ServiceConfig, { folder }: Place): AppWords {
-  // The deploy hook needs the app's name, relative to the service's folder.
-  const words =
-    typed.words.length === 0 && file?.app !== undefined && file.folder === folder ? [file.app] : typed.words;
+export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceConfigs): AppWords {
+  const words = typed.words.length === 0 && served.app !== undefined ? [served.app] : typed.words;
+  // Words that only repeat the file would keep a push from changing it.
+  const isRepeated = words.join(' ') === served.app;
+  if (isRepeated && (isAppInReleases || typed.isAppInRelease))
+    return { words: [], rest: typed.rest, isAppInRelease: true };
   const app = { words, rest: typed.rest };
-  if (!hasApp(app) && planPools(settings).length === 0)
+  if (!hasApp(app) && planPools(served.settings).length === 0)
     throw usageError(
       "limpet service install needs a file: run it in the app's folder, as limpet service install app.js. To change an installed service from here, name it with --service",
     );
   return app;
 }
+
+/** The app as it is named in the app's folder, which the pushes may have left behind. */
+export const appInFolder = (app: AppWords, config: ServiceConfig): AppWords =>
+  app.isAppInRelease ? { words: config.app === undefined ? [] : [config.app], rest: [] } : app;
 
 export function assertFitsReleases(
   call: Invocation,

@@ -8,7 +8,7 @@ import { domainsOf, httpsFolderOf } from '../https/domains.ts';
 import { type InstalledService, recordFileOf, type Service, stateFolderOf } from '../installed-services.ts';
 import type { NamedFiles } from '../own-files.ts';
 import { type ServicePlan, unitsFolder } from '../service-files.ts';
-import { assertFitsReleases, chooseApp } from './choose-app.ts';
+import { appInFolder, assertFitsReleases, chooseApp } from './choose-app.ts';
 import { assertNoPassword, chooseFlags } from './choose-flags.ts';
 import { chooseLimpet } from './choose-limpet.ts';
 import { choosePaths } from './choose-paths.ts';
@@ -16,7 +16,7 @@ import { assertFolderExists, choosePlace, namesApp } from './choose-place.ts';
 import { choosePorts, planAddresses } from './choose-ports.ts';
 import { choosePushSteps, findHookFlag, type HookFlag } from './choose-push-steps.ts';
 import { chooseNode, chooseUser, findPresentAccount } from './choose-user.ts';
-import { readConfig } from './read-config.ts';
+import { readConfigs } from './read-config.ts';
 
 export interface InstallRequest {
   readonly plan: ServicePlan;
@@ -37,13 +37,14 @@ export async function planService(call: Invocation, installed: InstalledService 
   const user = chooseUser(call, place.name, installed);
   const node = chooseNode(call, installed);
   const account = findPresentAccount(place.name, user, installed);
-  const config = await readConfig(call, asked.flags, place, account, node);
-  const { settings, portFlags } = await choosePorts(config, place.name, installed);
-  const start = { ...chooseApp(former?.start ?? call, config, place), flags: { ...asked.flags, ...portFlags } };
+  const configs = await readConfigs(call, asked.flags, place, account, node);
+  const { config, served } = configs;
+  const { settings, portFlags } = await choosePorts(served, place.name, installed);
+  const start = { ...chooseApp(former?.start ?? call, configs), flags: { ...asked.flags, ...portFlags } };
   assertNoPassword(start.flags);
   assertFitsReleases(call, place, start, settings);
   const pushSteps = choosePushSteps(call, installed, settings, place.hasReleases);
-  const { paths, named } = choosePaths(call, installed, place, start, config, account);
+  const { paths, named } = choosePaths(call, installed, place, appInFolder(start, config), config, account);
   const limpet = chooseLimpet(place, installed);
   const plan: ServicePlan = {
     ...place,
@@ -52,7 +53,7 @@ export async function planService(call: Invocation, installed: InstalledService 
     ...pushSteps,
     ...(Object.keys(portFlags).length > 0 && { chosenFlags: Object.keys(portFlags) }),
     ...(asked.isBehindFront && { front: planFront(settings, installed) }),
-    runDir: config.origins.runDir === 'default' ? join(stateFolderOf(place.name), 'limpet') : settings.runDir,
+    runDir: config.origins.runDir === 'default' ? join(stateFolderOf(place.name), 'limpet') : config.settings.runDir,
     node,
     ...limpet,
     start,

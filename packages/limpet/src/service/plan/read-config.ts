@@ -1,21 +1,64 @@
-import { type ConfigFile, loadSettings, options, type ResolvedOptions } from '@limpet/config';
+import { join, resolve } from 'node:path';
+import { type ConfigFile, findConfigFiles, loadSettings, options, type ResolvedOptions } from '@limpet/config';
 import { type Invocation, usageError } from '../../base/line/command.ts';
-import type { Account } from '../machine.ts';
+import { isInside } from '../app-files.ts';
+import { realOf, statOf } from '../changes.ts';
+import { stateFolderOf } from '../installed-services.ts';
+import { type Account, asUser } from '../machine.ts';
 import { isOpenToApp, loadAsUser } from '../read-settings.ts';
 import type { StartFlags } from './choose-flags.ts';
 import type { Place } from './choose-place.ts';
 
 export interface ServiceConfig extends ResolvedOptions {
   readonly file: ConfigFile | null;
+  /** The file's `app`, if that is relative to the service's folder. */
+  readonly app: string | undefined;
   /** Whether the app cannot have changed the configuration file. */
   readonly isObeyed: boolean;
 }
 
+export interface ServiceConfigs {
+  /** From the app's folder. Only this one may name files and folders that root opens or changes. */
+  readonly config: ServiceConfig;
+  /** What the service reads at its start. With `--git`, the release that serves may have a file of its own. */
+  readonly served: ServiceConfig;
+  /** Whether the configuration file of each release that can come to serve names an app. */
+  readonly isAppInReleases: boolean;
+}
+
 /** Resolves the settings that the service will have, from its flags and its configuration file. */
-export async function readConfig(
+export async function readConfigs(
   call: Invocation,
   flags: StartFlags,
-  { name, folder }: Place,
+  { name, folder, hasReleases }: Place,
+  account: Account | null,
+  node: string,
+): Promise<ServiceConfigs> {
+  const read = (from: string) => readConfig(call, flags, name, from, account, node);
+  const findRelease = (link: string): string | null =>
+    hasReleases ? asUser(account, () => realOf(join(stateFolderOf(name), link))) : null;
+  const listFiles = (release: string | null): readonly string[] =>
+    release === null ? [] : (flags['--config']?.map((file) => resolve(release, file)) ?? findConfigFiles(release));
+  // A file that the releases share is a symlink to the one in the app's folder.
+  const hasOwnFile = (release: string): boolean =>
+    asUser(account, () => listFiles(release).some((file) => isInside(file, release) && statOf(file)?.isFile()));
+  const [current, previous] = [findRelease('current'), findRelease('previous')];
+  const config = await read(folder);
+  const served = current !== null && hasOwnFile(current) ? await read(current) : config;
+  const { file } = served;
+  if (call.flags.has('--job') && file !== null && options.job.reader.read(file.values.job, folder)?.length)
+    throw usageError(
+      `--job would hide the jobs of ${file.path}: ${served === config ? 'add the job there, and run limpet reload' : 'add the job to that file in your repository, and push'}`,
+    );
+  const before = previous === null || served === config ? served : await read(previous).catch(() => null);
+  return { config, served, isAppInReleases: hasReleases && [served, before].every((one) => one?.app !== undefined) };
+}
+
+async function readConfig(
+  call: Invocation,
+  flags: StartFlags,
+  name: string,
+  folder: string,
   account: Account | null,
   node: string,
 ): Promise<ServiceConfig> {
@@ -28,7 +71,9 @@ export async function readConfig(
     loader: loadAsUser(account, node, folder),
   });
   const { file } = resolved;
-  if (call.flags.has('--job') && file !== null && options.job.reader.read(file.values.job, folder)?.length)
-    throw usageError(`--job would hide the jobs of ${file.path}: add the job there, and run limpet reload`);
-  return { ...resolved, isObeyed: file === null || !isOpenToApp(file.path, account) };
+  return {
+    ...resolved,
+    app: file?.folder === folder ? file.app : undefined,
+    isObeyed: file === null || !isOpenToApp(file.path, account),
+  };
 }

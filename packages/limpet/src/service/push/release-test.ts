@@ -1,8 +1,9 @@
 import { LimpetError } from '@limpet/core';
 import { startRunner, type TestCommand } from '../../base/deploy-test/test-runner.ts';
 import type { Invocation } from '../../base/line/command.ts';
-import { readVersion } from '../../base/line/flag-values.ts';
+import { readConfiguredApp, readVersion } from '../../base/line/flag-values.ts';
 import { endSignals } from './push-lock.ts';
+import { configFlagsOf } from './release-app.ts';
 import type { PushSite } from './site.ts';
 
 /**
@@ -22,12 +23,13 @@ export async function testRelease(
     return true;
   }
   const environment = site.variablesIn(release);
-  const flags = new Map(site.runDir === undefined ? [] : [['--run-dir', [site.runDir]]]);
+  const flags = new Map(configFlagsOf(site.service));
+  if (site.runDir !== undefined) flags.set('--run-dir', [site.runDir]);
   const call = { ...receive, flags, environment, folder: release };
   const runner = startRunner(command, false, { cwd: release, env: environment }).on('error', () => {});
   for (const signal of endSignals) process.once(signal, () => runner.destroy());
   try {
-    const fresh = await readVersion(call, call.words[0], null);
+    const fresh = await readVersion(call, call.words[0] ?? (await readConfiguredApp(call)), null);
     const program = { ...fresh.program, release: { link: site.current, folder: release } };
     const body = { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !environment.OVER, keepMs: null };
     // It is imported late, because only a test needs http-proxy.

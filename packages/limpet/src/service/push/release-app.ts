@@ -1,0 +1,23 @@
+import { readConfiguredApp } from '../../base/line/flag-values.ts';
+import type { Service } from '../installed-services.ts';
+
+export const namesNoApp = 'has no configuration file with an "app", such as app: server.js in limpet.config.yaml';
+
+/** The flag with which a command in a release finds the service's configuration file, if the service has that flag. */
+export const configFlagsOf = (service: Service | undefined): ReadonlyMap<string, readonly string[]> =>
+  new Map(Object.entries(service?.start.flags ?? {}).filter(([flag]) => flag === '--config'));
+
+/**
+ * The arguments of `limpet deploy` for this release, of which the first is the app. `given` are those of the hook or the service. If they
+ * name no app, the release's configuration file does. Null if that names none either.
+ */
+export async function readDeployWords(
+  given: readonly string[],
+  release: string,
+  service: Service | undefined,
+): Promise<readonly string[] | null> {
+  if (given.length > 0 && given[0] !== '--') return given;
+  const flags = configFlagsOf(service);
+  const app = await readConfiguredApp({ flags, folder: release });
+  return app === undefined ? null : [app, ...[...flags].map(([flag, [file]]) => `${flag}=${file}`), ...given];
+}
