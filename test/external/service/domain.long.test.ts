@@ -108,7 +108,9 @@ describe('with --domain', () => {
   test('the install orders nothing again, and serves HTTP/2 on IPv4 and IPv6', async () => {
     const mail = 'cd /etc/letsencrypt\nls -ln --full-time {live,archive}/mail.test renewal/mail.test.conf';
     const before = [await countOrders(host), await host.run(mail)];
-    const output = await install('app.mjs --nodes 2 --balancers 2 --writable uploads --domain Site.Test.');
+    const output = await install(
+      'app.mjs --nodes 2 --balancers 2 --writable uploads --domain Site.Test. --drop adopt-sessions',
+    );
     expect(output).toContain('site serves on https://site.test/, and starts at boot');
     expect(output).toContain('backup /etc/limpet/site.https /etc/limpet/site.service.json');
     expect([await countOrders(host), await host.run(mail)]).toEqual(before);
@@ -195,7 +197,9 @@ describe('with --domain', () => {
   });
 
   test('a failed install puts the certificate back, and a dropped name leaves the certificate', async () => {
-    await site.refusal('npx limpet service install broken.mjs --adopt-sessions on --drop-domain www.site.test');
+    await site.refusal(
+      'npx limpet service install broken.mjs --nodes 2 --balancers 2 --session-sync 1s --keep-old 0s --drop-domain www.site.test',
+    );
     expect(await readNames()).toEqual(['site.test', 'www.site.test']);
     await install('--drop-domain www.site.test');
     expect(await readNames()).toEqual(['site.test']);

@@ -3,9 +3,9 @@ import { adviseFlag, findOwnFlag, takesValue } from './other-spellings.ts';
 
 /**
  * `switch` takes no value. `toggle` also accepts `=false` or a word such as `no`, to override a file. `value` takes one, and the last wins. `values` may be
- * repeated. `verbatim` takes a value even if it looks like a Limpet flag, as Node's `--inspect` does.
+ * repeated. `verbatim` takes a value even if it looks like a Limpet flag, as Node's `--inspect` does. `flags` does that too, and may be repeated.
  */
-export type FlagKind = 'switch' | 'toggle' | 'value' | 'values' | 'verbatim';
+export type FlagKind = 'switch' | 'toggle' | 'value' | 'values' | 'verbatim' | 'flags';
 
 export interface Arguments {
   readonly words: readonly string[];
@@ -60,7 +60,8 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
     }
     if (value === null) {
       const next = own[i + 1];
-      const isOurs = kind !== 'verbatim' && next !== undefined && known.has(next.split('=', 1)[0] ?? next);
+      const takesFlag = kind === 'verbatim' || kind === 'flags';
+      const isOurs = !takesFlag && next !== undefined && known.has(next.split('=', 1)[0] ?? next);
       if (next === undefined || isOurs) {
         problems.push(`${flag} needs a value`);
         continue;
@@ -68,7 +69,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
       value = next;
       i++;
     }
-    flags.set(flag, kind === 'values' ? [...(flags.get(flag) ?? []), value] : [value]);
+    flags.set(flag, kind === 'values' || kind === 'flags' ? [...(flags.get(flag) ?? []), value] : [value]);
   }
   return { words, flags, rest: end < 0 ? [] : argv.slice(end + 1), problems };
 }

@@ -51,7 +51,7 @@ export interface Command {
 }
 
 /** `usage` is the flag, followed by the placeholder of its value if it has one: `--within <time>`. */
-export function flag(usage: string, means: string, kind: 'value' | 'values' = 'value'): CommandFlag {
+export function flag(usage: string, means: string, kind: 'value' | 'values' | 'flags' = 'value'): CommandFlag {
   const [name = '', placeholder = ''] = usage.split(/ (.*)/);
   return { flag: name, kind: placeholder === '' ? 'switch' : kind, placeholder, means };
 }

@@ -54,7 +54,9 @@ export function openScreen(environment: Readonly<Record<string, string | undefin
     (line, front = '') =>
       write(
         stream,
-        `${front}${printable(line)}`.split('\n').flatMap((one) => wrap(one, columnsOf(stream))),
+        `${front}${printable(line)}`
+          .split('\n')
+          .flatMap((one) => (isCommand(one) ? one : wrap(one, columnsOf(stream)))),
       );
   const lines: Screen['lines'] = (all) => write(process.stdout, fitLines(all.map(printable), columns()));
   return {
@@ -70,6 +72,9 @@ export function openScreen(environment: Readonly<Record<string, string | undefin
     isTerminal,
   };
 }
+
+/** A command on a line of its own is there to be copied, which line breaks would spoil. */
+const isCommand = (line: string): boolean => line.startsWith('  limpet ');
 
 /** Text of several lines, for a terminal. */
 export const printableLines = (text: string): string => text.split(/\r?\n/).map(printable).join('\n');

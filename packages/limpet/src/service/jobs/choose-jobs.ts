@@ -60,6 +60,14 @@ export function chooseJobs(flags: ReadonlyMap<string, readonly string[]>, former
   return [...kept.map((line) => matches.get(line) ?? line), ...added];
 }
 
+/** The `former` lines that none of `lines` repeats, or replaces by its name. */
+export const findLostJobs = (former: readonly string[], lines: readonly string[]): readonly string[] =>
+  former.filter(
+    (old) =>
+      old.trim() !== '' &&
+      !lines.some((line) => haveSameWork(old, line) || (nameOf(old) !== null && nameOf(old) === nameOf(line))),
+  );
+
 /** What an install prints about the jobs that the service has now, and about those of its `former` flags that are gone. */
 export function describeJobs(lines: readonly string[], former: readonly string[]): readonly string[] {
   const isGone = (old: string): boolean =>

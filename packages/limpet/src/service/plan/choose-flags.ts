@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
 import { planInnerPorts } from '../front/sites.ts';
 import { chooseDomains, chooseStartFlags, domainsOf } from '../https/domains.ts';
@@ -26,32 +27,35 @@ const ownFlags: readonly string[] = [
   ...pushStepFlags,
 ];
 
+interface AskedFlags {
+  readonly flags: StartFlags;
+  readonly isBehindFront: boolean;
+  /** The flags of the installed service that `flags` lacks or changes, apart from those that `--domain` sets. */
+  readonly notInherited: StartFlags;
+}
+
 /** `former` is the installed service, if the command line only changes its options. */
 export async function chooseFlags(
   call: Invocation,
   name: string,
   installed: InstalledService | undefined,
   former: Service | undefined,
-): Promise<{ readonly flags: StartFlags; readonly isBehindFront: boolean }> {
+): Promise<AskedFlags> {
   const domains = chooseDomains(call.flags, domainsOf(installed));
   const inner = domains.length === 0 ? undefined : await planInnerPorts(name, installed);
-  const flags = chooseStartFlags({
-    name,
-    domains,
-    inner,
-    hadDomains: domainsOf(installed).length > 0,
-    hasIpv6: hasIpv6(),
-    kept: keepFlags(call, former),
-    given: Object.fromEntries([...call.flags].filter(([flag]) => !ownFlags.includes(flag))),
-  });
-  return { flags, isBehindFront: inner !== undefined };
+  const sources = { name, domains, inner, hadDomains: domainsOf(installed).length > 0, hasIpv6: hasIpv6() };
+  const given = Object.fromEntries([...call.flags].filter(([flag]) => !ownFlags.includes(flag)));
+  const flags = chooseStartFlags({ ...sources, kept: keepFlags(call.flags, former), given });
+  const before = chooseStartFlags({ ...sources, kept: keepFlags(new Map(), installed), given: {} });
+  const differing = Object.entries(before).filter(([flag, values]) => !isDeepStrictEqual(values, flags[flag]));
+  return { flags, isBehindFront: inner !== undefined, notInherited: Object.fromEntries(differing) };
 }
 
 /** The flags of `former`, with the jobs that the command line adds or removes. */
-function keepFlags(call: Invocation, former: Service | undefined): StartFlags {
-  const jobs = chooseJobs(call.flags, former?.start.flags['--job'] ?? []);
+function keepFlags(flags: Invocation['flags'], former: Service | undefined): StartFlags {
+  const jobs = chooseJobs(flags, former?.start.flags['--job'] ?? []);
   const kept = { ...former?.start.flags };
-  if (call.flags.has('--job') || call.flags.has('--drop-job')) kept['--job'] = jobs;
+  if (flags.has('--job') || flags.has('--drop-job')) kept['--job'] = jobs;
   return Object.fromEntries(
     Object.entries(kept).filter(([flag, values]) => values.length > 0 && !former?.chosenFlags?.includes(flag)),
   );

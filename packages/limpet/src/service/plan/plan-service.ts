@@ -16,6 +16,8 @@ import { assertFolderExists, choosePlace, namesApp } from './choose-place.ts';
 import { choosePorts, planAddresses } from './choose-ports.ts';
 import { choosePushSteps, findHookFlag, type HookFlag } from './choose-push-steps.ts';
 import { chooseNode, chooseUser, findPresentAccount } from './choose-user.ts';
+import { applyDrops } from './drop-flags.ts';
+import { assertLosesNoFlag } from './lost-flags.ts';
 import { readConfigs } from './read-config.ts';
 
 export interface InstallRequest {
@@ -29,10 +31,12 @@ export interface InstallRequest {
 }
 
 /** Changes nothing. Without an app, the command line adds to what is `installed`. Throws LIMPET_USAGE or LIMPET_OPTIONS. */
-export async function planService(call: Invocation, installed: InstalledService | undefined): Promise<InstallRequest> {
+export async function planService(typed: Invocation, recorded: InstalledService | undefined): Promise<InstallRequest> {
+  const { call, kept: installed } = applyDrops(typed, recorded);
   const former = namesApp(call) ? undefined : installed;
   const place = choosePlace(call, installed, former);
   const asked = await chooseFlags(call, place.name, installed, former);
+  if (former === undefined) assertLosesNoFlag(typed, asked.notInherited);
   assertFolderExists(place);
   const user = chooseUser(call, place.name, installed);
   const node = chooseNode(call, installed);
