@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { Socket } from 'node:net';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { request } from '../rig/duties.ts';
 import { ask as askHttp2, connectHttp2, startHttp2Rig } from '../rig/http2-rig.ts';
 import { idOf, respondWithTarget, type UpstreamConnection } from '../rig/recording-upstream.ts';
@@ -43,6 +44,19 @@ describe.skipIf(process.platform !== 'linux')('TCP keep-alive', () => {
   test('probes the client of a tunnel', async () => {
     rig = await Rig.start();
     expect(await isProbed((await openTunnel(rig)).client.socket.localPort)).toBe(true);
+  });
+
+  test('lets the client of a tunnel be offline for three minutes, and drops one that is gone within five', async () => {
+    rig = await Rig.start();
+    // The kernel shows the interval and the count only to the socket's owner, and Node has no getter for them.
+    const setKeepAlive = vi.spyOn(Socket.prototype, 'setKeepAlive');
+    onTestFinished(() => setKeepAlive.mockRestore());
+    const { localPort } = (await openTunnel(rig)).client.socket;
+    const last = setKeepAlive.mock.contexts.findLastIndex((socket) => (socket as Socket).remotePort === localPort);
+    const [isEnabled, idleMs = 0, intervalMs = 1_000, count = 10] = setKeepAlive.mock.calls[last] ?? [];
+    expect(isEnabled).toBe(true);
+    expect((count - 1) * intervalMs).toBeGreaterThanOrEqual(180_000);
+    expect(idleMs + count * intervalMs).toBeLessThanOrEqual(300_000);
   });
 
   test('probes a client of HTTP/1.1 only during an event stream', async () => {

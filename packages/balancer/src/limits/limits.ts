@@ -141,8 +141,11 @@ export const reportPauseMs = 5;
 export const affinityMissLogMs = 10_000;
 /** Upgrade request to the head of the worker's answer. */
 export const handshakeTimeoutMs = 10_000;
-/** Idle time before TCP keep-alive probes to a client. Nothing else shows that the client of a silent stream or tunnel has vanished. */
-export const clientKeepAliveMs = 60_000;
+/**
+ * TCP keep-alive probes to a client, with times in milliseconds. Nothing else shows that the client of a silent stream or tunnel has
+ * vanished. A client may be offline for three and a half minutes, and one that is gone is dropped after five.
+ */
+export const clientKeepAlive = { initialDelay: 60_000, interval: 30_000, count: 8 } as const;
 /** A tunnel of which one side has ended is closed after this long without a byte. */
 export const tunnelHalfClosedMs = 30_000;
 /** If a member is still in the view this long after a connection to it broke, it counts as alive. */
