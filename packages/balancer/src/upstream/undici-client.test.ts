@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../testing/harness.ts';
 import { HeaderLines } from '../http/header-lines.ts';
@@ -45,4 +45,28 @@ test('counts the time for a response from the last interim one, as the pool of i
   vi.advanceTimersByTime(10_000);
   await until(() => seen.length > 3);
   expect(seen).toEqual([102, 102, 102, 'no answer in time']);
+});
+
+test('connects to a silent https upstream for all requests at once, so that none waits for the timeout of another', async () => {
+  const sockets: Socket[] = [];
+  const server = createTcpServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const origin = new URL(`https://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const endpoint = { origin, socketPath: null, tls: {}, connectMs: 600_000, idleMs: 60_000, isExternal: true };
+  const client = new UndiciClient(endpoint, new ConnectionBudget(), 'shared');
+  onTestFinished(async () => {
+    for (const socket of sockets) socket.destroy();
+    await client.destroy();
+    server.close();
+  });
+  for (let count = 0; count < 20; count += 1)
+    client.send({
+      head: { method: 'GET', path: '/', host: 'a', lines: HeaderLines.ofList([]) },
+      requestId: null,
+      lastLines: '',
+      body: Buffer.alloc(0),
+      timeoutMs: 0,
+      handler: { started() {}, head() {}, data() {}, end() {}, threw() {}, failed() {} },
+    });
+  await expect.poll(() => sockets.length).toBe(20);
 });

@@ -64,6 +64,8 @@ export class UndiciClient implements UpstreamClient {
     this.#servername = tls?.servername || origin.hostname;
     this.#dispatcher = new (use === 'single-use' ? Client : Pool)(origin, {
       pipelining: 1,
+      // Otherwise all requests to an https upstream wait while one connection negotiates the protocol.
+      allowH2: false,
       strictContentLength: true,
       connect: (options, done) => connect({ ...options, servername: tls?.servername ?? '' }, done),
       // undici's limit would not begin again at an interim response.
