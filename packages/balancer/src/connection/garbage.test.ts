@@ -1,18 +1,17 @@
-import { constants, PerformanceObserver } from 'node:perf_hooks';
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { countGarbage } from './garbage.ts';
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
 
-test('makes this Node collect the young generation, and not the whole heap', async () => {
-  const spans: { readonly startTime: number; readonly detail: { readonly kind: number } }[] = [];
-  const observer = new PerformanceObserver((list) => spans.push(...(list.getEntries() as unknown as typeof spans)));
-  observer.observe({ entryTypes: ['gc'] });
-  onTestFinished(() => observer.disconnect());
-  const chunk = Buffer.allocUnsafeSlow(16 * 1024 * 1024);
-  const fromMs = performance.now();
-  for (let count = 0; count < 10; count += 1) countGarbage(chunk);
-  const toMs = performance.now();
-  const forced = () => spans.filter(({ startTime }) => startTime >= fromMs && startTime <= toMs);
-  await vi.waitUntil(() => forced().length >= 10, { timeout: 20_000 });
-  const young = forced().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MINOR);
-  expect(young.length).toBeGreaterThanOrEqual(10);
+const script = `
+  import { GCProfiler } from 'node:v8';
+  import { countGarbage } from ${JSON.stringify(new URL('garbage.ts', import.meta.url))};
+  const profiler = new GCProfiler();
+  profiler.start();
+  for (let count = 0; count < 10; count += 1) countGarbage({ length: 16 * 1024 * 1024 });
+  console.log(JSON.stringify(profiler.stop().statistics.map(({ gcType }) => gcType)));`;
+
+test('makes this Node collect the young generation, and not the whole heap', () => {
+  // While V8 marks the whole heap in the background, it may finish that collection in place of the one that is asked for.
+  const words = ['--no-incremental-marking', '--input-type=module', '--eval', script];
+  const collections: string[] = JSON.parse(execFileSync(process.execPath, words, { encoding: 'utf8' }));
+  expect(collections.filter((type) => type === 'Scavenge').length).toBeGreaterThanOrEqual(10);
 });
