@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AppHandler, count, serve } from '../middleware/http-harness.test-suite.ts';
 
@@ -40,6 +41,62 @@ describe('the session cookie', () => {
     });
     await client.get();
     expect((await client.get('/remember')).cookies[0]).toContain('Max-Age=60;');
+  });
+
+  const lastDate = 'Expires=Fri, 31 Dec 9999 23:59:59 GMT';
+
+  test.each([
+    ['expires', new Date(8.64e15), lastDate],
+    ['expires', new Date('+010000-01-01T00:00:00Z'), lastDate],
+    ['expires', new Date(-8.64e15), 'Max-Age=0; Path=/; Expires=Mon, 01 Jan 1601 00:00:00 GMT'],
+    ['maxAge', 1e15, lastDate],
+    ['maxAge', Number.MAX_SAFE_INTEGER, lastDate],
+    ['maxAge', Number.POSITIVE_INFINITY, lastDate],
+  ])('gets the nearest date that a cookie can have if the app sets %s to %s', async (name, value, expected) => {
+    const client = await serve((req, res) => {
+      Reflect.set(req.session.cookie, name, value);
+      count(req, res);
+    });
+    const { status, cookies } = await client.get();
+    expect([status, cookies]).toEqual([200, [expect.stringContaining(expected)]]);
+  });
+
+  test.each([1e15, Number.MAX_SAFE_INTEGER, Number.MAX_VALUE])(
+    'lasts twenty years or more, and so does the idle timeout of its session, with the option maxAge: %d',
+    async (maxAge) => {
+      const client = await serve(count, { cookie: { maxAge } });
+      for (const expected of ['1', '2', '3']) {
+        const { text, cookies } = await client.get();
+        expect(text).toBe(expected);
+        expect(Number(/Max-Age=(\d+)/.exec(cookies[0] ?? '')?.[1])).toBeGreaterThan(19.9 * 365 * 24 * 3_600);
+      }
+    },
+  );
+
+  test.each([8.64e15, -8.64e15, Number.NaN])('is sent if the app changes its date in place to %d', async (ms) => {
+    const client = await serve((req, res) => {
+      req.session.cookie.maxAge = 60_000;
+      req.session.cookie.expires?.setTime(ms);
+      count(req, res);
+    });
+    const { status, cookies } = await client.get();
+    expect([status, cookies.length]).toEqual([200, 1]);
+  });
+
+  test('is sent with any value of any attribute, unless the assignment is refused', async () => {
+    const names = ['path', 'httpOnly', 'secure', 'sameSite', 'domain', 'partitioned', 'priority', 'expires', 'maxAge'];
+    const values = fc.oneof(fc.date(), fc.double(), fc.anything({ maxDepth: 1, withBigInt: true }));
+    let change: [string, unknown] = ['path', '/'];
+    const client = await serve((req, res) => {
+      Reflect.set(req.session.cookie, ...change);
+      count(req, res);
+    });
+    const isSentOrRefused = fc.asyncProperty(fc.tuple(fc.constantFrom(...names), values), async (drawn) => {
+      change = drawn;
+      const { text, cookies } = await client.get('/', { cookie: '' });
+      if (text !== 'LIMPET_SESSION_OPTION') expect([text, cookies.length]).toEqual(['1', 1]);
+    });
+    await fc.assert(isSentOrRefused, { numRuns: 300 });
   });
 
   test('is not sent for a read or an empty session', async () => {

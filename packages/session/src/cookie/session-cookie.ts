@@ -1,3 +1,4 @@
+import { isDate } from 'node:util/types';
 import { LimpetError } from '@limpet/core';
 import { stringifySetCookie } from 'cookie';
 import { orRefuse } from '../engine/request-errors.ts';
@@ -78,6 +79,12 @@ export interface SessionCookie {
 
 type CookieAttributes = { readonly [Key in keyof CookieOptions]: CookieOptions[Key] | undefined };
 
+/** The first and the last time that `Expires` can express (RFC 6265, section 5.1.1). */
+const [earliestMs, latestMs] = [Date.UTC(1601, 0, 1), Date.UTC(9999, 11, 31, 23, 59, 59)];
+
+/** The date nearest to this time that a cookie can have. Apps write "for ever" as a huge number, which may be beyond any `Date`. */
+const toCookieDate = (ms: number): Date => new Date(Math.min(Math.max(ms, earliestMs), latestMs));
+
 /** The cookie of one response. */
 export class ResponseCookie implements SessionCookie {
   #options: CookieAttributes;
@@ -101,7 +108,7 @@ export class ResponseCookie implements SessionCookie {
     this.#prefix = prefix;
     this.#refuseUncaught = refuseUncaught;
     this.#originalMaxAge = options.maxAge ?? null;
-    if (options.maxAge !== undefined) this.#expires = new Date(Date.now() + options.maxAge);
+    if (options.maxAge !== undefined) this.#expires = toCookieDate(Date.now() + options.maxAge);
   }
 
   get path(): string {
@@ -156,8 +163,11 @@ export class ResponseCookie implements SessionCookie {
   get expires(): Date | null {
     return this.#expires;
   }
-  set expires(expires: Date | null) {
-    if (expires !== null && Number.isNaN(expires.getTime())) this.#refuse(['cookie.expires: wants a date or null']);
+  set expires(given: Date | null) {
+    // As in express-session, `false` and `undefined` also mean a cookie that lasts until the browser closes.
+    const expires = (given as unknown) === false ? null : (given ?? null);
+    if (expires !== null && !(isDate(expires) && Number.isFinite(expires.getTime())))
+      this.#refuse(['cookie.expires: wants a date or null']);
     // An unchanged date must not cause the cookie to be sent again.
     if (expires?.getTime() === this.#expires?.getTime()) return;
     this.#expires = expires;
@@ -174,7 +184,7 @@ export class ResponseCookie implements SessionCookie {
     return this.#expires === null ? null : Math.max(0, this.#expires.getTime() - Date.now());
   }
   set maxAge(maxAge: number | null | undefined) {
-    this.expires = typeof maxAge === 'number' ? new Date(Date.now() + maxAge) : null;
+    this.expires = typeof maxAge === 'number' ? toCookieDate(Date.now() + maxAge) : null;
   }
 
   toJSON(): Record<string, unknown> {
@@ -218,7 +228,9 @@ export class ResponseCookie implements SessionCookie {
   /** The `Set-Cookie` line that gives the client this id. */
   static give(cookie: ResponseCookie, name: string, id: string, isSecure: boolean): string {
     const { expires, maxAge } = cookie;
-    const life = expires === null || maxAge === null ? {} : { expires, maxAge: Math.round(maxAge / 1000) };
+    // The app can change the date in place, which no setter sees, and even make it invalid.
+    const hasLife = expires !== null && maxAge !== null && !Number.isNaN(maxAge);
+    const life = hasLife ? { expires: toCookieDate(expires.getTime()), maxAge: Math.round(maxAge / 1000) } : {};
     return stringifySetCookie({ ...ResponseCookie.#place(cookie, name, isSecure), value: id, ...life });
   }
 

@@ -73,7 +73,10 @@ export interface WantedIdleTimeout {
 }
 
 const encodeLife = ({ ms, isEvictable }: WantedIdleTimeout): Encoded =>
-  encode(idleTimeoutAttribute, `${isEvictable ? evictableMark : ''}${ms === null ? '' : Math.round(ms)}`);
+  encode(
+    idleTimeoutAttribute,
+    `${isEvictable ? evictableMark : ''}${ms === null ? '' : Math.round(Math.min(ms, lifeMsMax))}`,
+  );
 
 /** The idle timeout to store with the next commit, or undefined if it is unchanged. */
 export function idleTimeoutAfterChange(
@@ -87,7 +90,7 @@ export function idleTimeoutAfterChange(
   return stored !== undefined && isSameEncoding(stored, life) ? undefined : life;
 }
 
-/** The longest idle timeout of a store's session: twenty years. The session log has 32 bits for a time in seconds. */
+/** The longest idle timeout of a session: twenty years. The session log has 32 bits for a time in seconds. */
 export const lifeMsMax = 20 * 365 * 24 * 3_600_000;
 
 let hasWarned = false;
