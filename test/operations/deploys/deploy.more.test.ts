@@ -36,6 +36,23 @@ test('a canary that fails too many requests is recalled by itself, and its users
   expect(counts).toEqual(Array(20).fill(1));
 });
 
+test('a canary that fails all of its first requests is recalled, although it gets no further one', async () => {
+  const app = join(cluster.folder, 'unavailable.cjs');
+  // With 503, the grace period is long enough for the requests to fit into it on a slow machine.
+  writeFileSync(
+    app,
+    "require('node:http').createServer((_, res) => res.writeHead(503).end()).listen(process.env.PORT);",
+  );
+  await operate(cluster, 'canary', 'start', app, '--name', 'down', '--share', '100', '--errors', '10');
+  const responses = await Promise.all(Array.from({ length: 39 }, () => fetch(cluster.url)));
+  expect(responses.map(({ status }) => status)).toEqual(Array(39).fill(503));
+  // Asking for the status would keep the cluster awake.
+  const why = '39 of its last 39 requests failed, more than 10 %';
+  await waitUntil(() => cluster.output().includes(why), { what: 'the recall' });
+  await waitUntil(async () => (await cluster.status()).versions.length === 1);
+  expect((await cluster.status()).lastRecall).toMatchObject({ version: 'down', why });
+});
+
 test('a version that has failed each of its few requests is not confirmed, with and without --keep-old', async () => {
   const app = join(cluster.folder, 'failing.cjs');
   writeFileSync(

@@ -76,6 +76,7 @@ function isBusy(cluster: ClusterContext): boolean {
     state.slots.some(isChanging) ||
     desired.now.restarts.length > 0 ||
     desired.now.rollout !== null ||
+    desired.now.versions.slice(1).some(({ name }) => cluster.judge.isInFirstMoment(name)) ||
     !isPlacementPublished(state) ||
     cluster.health.hasDoubts
   );

@@ -117,9 +117,20 @@ describe('a version', () => {
     expect(judgeAfter([5_000, 40, 21], [5_000 + evidenceMs, 60, 0]).failure()).toBeNull();
   });
 
-  test('does not fail for its first moment if it then serves, or gets no further request', () => {
+  test('does not fail for its first moment if it then serves, or while that lasts', () => {
     expect(judgeAfter([1_000, 23, 16]).failure()).toBeNull();
     expect(judgeAfter([1_000, 23, 23], [firstMomentMs, 2, 0]).failure()).toBeNull();
+  });
+
+  test('fails as a canary when its first moment ends, if it has served none of its many requests', () => {
+    expect(judgeAfter([1_000, 39, 39], [firstMomentMs - 1, 0, 0]).failure()).toBeNull();
+    const { failure, failureOfDeploy } = judgeAfter([1_000, 39, 39], [firstMomentMs, 0, 0]);
+    expect(failure(10)).toBe('39 of its last 39 requests failed, more than 10 %');
+    expect([failure(100), failure(null), failureOfDeploy()]).toEqual([null, null, null]);
+    expect(judgeAfter([1_000, 39, 39], [3 * evidenceMs, 0, 0]).failure()).toContain('39 of its last 39');
+    expect(judgeAfter([1_000, 39, 39], [firstMomentMs, 1, 0, 1]).failure()).toContain('39 of its last 40');
+    expect(judgeAfter([1_000, 39, 38], [firstMomentMs, 0, 0]).failure()).toBeNull();
+    expect(judgeAfter([1_000, 19, 19], [firstMomentMs, 0, 0]).failure()).toBeNull();
   });
 
   test('fails with the errors of its first moment if it goes on failing', () => {
@@ -201,6 +212,17 @@ function deployAt(readyAt: number, wasUnavailable = false) {
 }
 
 const byDefault = { name: 'v2', errorsMax: 5, isErrorsDefault: true } as const;
+
+test('gives a canary that begins with 503 ten seconds, and then judges it without a further request', () => {
+  const { judge, report } = deployAt(0, true);
+  const canary = { name: 'v2', errorsMax: 10 };
+  report(39, 39);
+  for (let second = 2; second <= 10; second += 1) report(0, 0);
+  expect([judge.isInFirstMoment('v2'), failureOf(judge, canary, null)]).toEqual([true, null]);
+  report(0, 0);
+  expect(judge.isInFirstMoment('v2')).toBe(false);
+  expect(failureOf(judge, canary, null)).toBe('39 of its last 39 requests failed, more than 10 %');
+});
 
 describe('a deploy of a site with a route that fails anyway', () => {
   /** How many of 100 deploys are rolled back. Requests fail at random: those of v1 only in the last minute of its ten. */

@@ -194,13 +194,32 @@ export class ResponseJudge {
     const record = this.#versions.get(name);
     if (errorsMax === null || record === undefined) return null;
     const history = replaced === null ? [] : withoutBurst(this.#historyOf(replaced), readyAtOf(record));
-    const suspect = [recentOf(record), replaced === null ? null : this.#quietOf(record, replaced, history)];
+    const suspect = [
+      recentOf(record),
+      replaced === null ? this.#neverServed(name, record) : this.#quietOf(record, replaced, history),
+    ];
     // A limit that the operator has chosen holds whatever the old version does.
     const usual = isErrorsDefault ? usualOf(history) : noResponses;
     const isTooMany = ({ requests, errors }: ResponseCounts): boolean =>
       failedPercentOf({ requests, errors: errors - explainedErrors(usual, requests) }) > errorsMax;
     const failed = suspect.find((counts) => counts !== null && isTooMany(counts));
     return failed ? `${failed.errors} of its last ${failed.requests} requests failed, more than ${errorsMax} %` : null;
+  }
+
+  /**
+   * All responses of a canary whose first moment is over, if that had enough requests and the canary has served none so far. A deploy
+   * finds such a failure at its checkpoints, but a canary has none, and may get no further request.
+   */
+  #neverServed(name: string, { counted, later }: VersionRecord): ResponseCounts | null {
+    const counts = this.#figures.requestsOf(name);
+    const hasEnough = counted.requests - later.requests >= requestsMin;
+    return hasEnough && hasFailedAll(counts) && !this.isInFirstMoment(name) ? counts : null;
+  }
+
+  /** Whether the version's failures are still forgiven. Its verdict may then change without any further request. */
+  isInFirstMoment(version: string): boolean {
+    const record = this.#versions.get(version);
+    return record !== undefined && isOfFirstMoment(record, { atMs: this.#sampledAtMs, readyAt: readyAtOf(record) });
   }
 
   /**
@@ -262,8 +281,10 @@ const failedPercentOf = ({ requests, errors }: ResponseCounts): number => (100 *
 
 const readyAtOf = ({ readyAts }: VersionRecord): number => Math.max(...readyAts.values());
 
-const isOfFirstMoment = ({ wasUnavailable }: VersionRecord, { atMs, readyAt }: ResponseSample): boolean =>
-  atMs - readyAt < (wasUnavailable ? longFirstMomentMs : firstMomentMs);
+const isOfFirstMoment = (
+  { wasUnavailable }: VersionRecord,
+  { atMs, readyAt }: Pick<ResponseSample, 'atMs' | 'readyAt'>,
+): boolean => atMs - readyAt < (wasUnavailable ? longFirstMomentMs : firstMomentMs);
 
 const keepRecent = (samples: readonly ResponseSample[], nowMs: number): readonly ResponseSample[] =>
   samples.filter(({ atMs }) => nowMs - atMs < evidenceMs);
