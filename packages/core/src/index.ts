@@ -34,6 +34,7 @@ export * from './membership/membership.ts';
 export * from './membership/one-node.ts';
 export * from './placement/placement-ring.ts';
 export * from './placement/rank.ts';
+export * from './placement/sealed-id.ts';
 export * from './placement/session-id.ts';
 export { decode, encode } from './placement/session-id.ts';
 export * from './placement/versions.ts';

@@ -1,5 +1,5 @@
 import type { VersionPlan } from '@limpet/core';
-import { sipKey } from '@limpet/core';
+import { formatSessionId, sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { VersionPins } from './version-pins.ts';
 
@@ -30,6 +30,17 @@ test('keeps a user without a session on the drawn version when the shares change
   expect(pinsOf().assign(again, moment, 0.99)).toEqual({ versionSlot: 7, setCookie: null });
   expect(pinsOf({ shares: { v1: 0, v2: 0 } }).assign(again, moment, 0.99).versionSlot).toBe(7);
   expect(pinsOf().assign(visitWith(), moment, 0.99).versionSlot).toBe(0);
+});
+
+test('draws no version for a user with a sealed session, who stays in a canary only if the session has begun there', () => {
+  const builds = { v1: { digest: 'a', isCanary: false }, v2: { digest: 'b', isCanary: true } };
+  const pins = pinsOf({ builds });
+  const slotFor = (versionSlot: number, draw: number, fields = {}): number => {
+    const id = formatSessionId({ versionSlot, placement: new Uint8Array(5), random: new Uint8Array(16) }, key);
+    return pins.assign(visitWith(fields), moment, draw, id).versionSlot;
+  };
+  expect([slotFor(0, 0.01), slotFor(3, 0.01), slotFor(7, 0.99)]).toEqual([0, 0, 7]);
+  expect(slotFor(0, 0.99, { cookie: pairOf(pins.pin(visitWith(), 'v2', moment)) })).toBe(7);
 });
 
 test('prefers header and cookie to the pinned version, and forgets a version that is gone', () => {

@@ -1,5 +1,13 @@
-import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan, VersionRules } from '@limpet/core';
-import { chooseVersion, defaultPool } from '@limpet/core';
+import type {
+  AffinityRequest,
+  ChoiceInputs,
+  EndpointRef,
+  SessionId,
+  SipKey,
+  VersionPlan,
+  VersionRules,
+} from '@limpet/core';
+import { chooseVersion, defaultPool, versionSlotOf } from '@limpet/core';
 import { classifyRequest, isWriteOfPage } from '../rules/page-requests.ts';
 import type { CookieVersion } from '../rules/shared-versions.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
@@ -130,11 +138,19 @@ export class VersionPins {
     return Object.hasOwn(this.#plan.versionSlots, version) ? (this.#plan.versionSlots[version] ?? null) : null;
   }
 
-  /** The version that the request asks for, else the one in the user's cookie, else one that is drawn. `draw`: in [0, 1). */
-  assign(request: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
+  /**
+   * The version that the request asks for, else the one in the user's cookie, else one that is drawn. `draw`: in [0, 1). A user with a
+   * `sealed` session is not new, so no share applies.
+   */
+  assign(
+    request: AffinityRequest,
+    moment: ChoiceInputs,
+    draw: number,
+    sealed: SessionId | null = null,
+  ): VersionAssignment {
     if (this.hasKept && classifyRequest(request) === 'in-page') return this.#assignToPage(request, moment.nowMs);
     const named = this.#findAsked(request) ?? this.#findPinned(request, moment.nowMs);
-    const version = named ?? this.#drawByShare(request, draw);
+    const version = named ?? (sealed === null ? this.#drawByShare(request, draw) : this.#versionOfSealed(sealed));
     const versionSlot = this.#versionSlots.get(version) ?? 0;
     if (this.#leavesKept(request)) return { versionSlot, setCookie: null };
     const assignment = { versionSlot, setCookie: this.pin(request, version, moment) };
@@ -175,6 +191,12 @@ export class VersionPins {
   #findPinned(request: AffinityRequest, nowMs: number): string | null {
     const versionSlot = this.#versionSlotInCookie(request, nowMs);
     return this.isKept(versionSlot) ? null : this.nameOf(versionSlot);
+  }
+
+  /** As with other stores, a session stays in the canary in which it has begun. */
+  #versionOfSealed(session: SessionId): string {
+    const versionSlot = versionSlotOf(session);
+    return (this.isCanary(versionSlot) ? this.nameOf(versionSlot) : null) ?? this.main;
   }
 
   #drawByShare(request: AffinityRequest, draw: number): string {

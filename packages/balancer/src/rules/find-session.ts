@@ -1,6 +1,7 @@
 import {
   cookieValuesMax,
   keyOfSignedPair,
+  parseSealedId,
   parseSessionId,
   readCookie,
   type SessionId,
@@ -42,6 +43,16 @@ export function findSessions(
   }
   if (cookie !== undefined) addSignedIds(cookie, names.macKeys, found);
   return found;
+}
+
+/** The id inside a request's sealed session, or null. Any node can serve such a session, so the id only tells its version of the app. */
+export function findSealedSession(
+  headerValue: string | undefined,
+  cookie: string | undefined,
+  { cookieName, macKeys }: SessionNames,
+): SessionId | null {
+  const values = [headerValue?.trim() ?? '', ...readCookie(cookie, cookieName)];
+  return values.map((value) => parseSealedId(value, macKeys)).find((id) => id !== null) ?? null;
 }
 
 /** The version of an id makes its first character one of these. */

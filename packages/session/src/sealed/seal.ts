@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
 import { deserialize } from 'node:v8';
-import { type Encoded, parseSessionId, type SessionId, type SipKey, sipKey } from '@limpet/core';
+import { type Encoded, parseSealedId, type SessionId, type SipKey, sealedHead, sipKey } from '@limpet/core';
 import { serialize } from '../codec/codec.ts';
 
 /** What a sealed cookie holds of a session. */
@@ -18,10 +18,7 @@ export interface SealedContents {
  * The layout, in base64url: format (1 byte), nonce (12), session id (30), AES-256-GCM ciphertext, tag (16). The cookie's name and the id
  * are authenticated too, so a value cannot be reused for another cookie or session.
  */
-const format = 2;
-const nonceAt = 1;
-const idAt = nonceAt + 12;
-const bodyAt = idAt + 30;
+const { format, nonceAt, idAt, bodyAt } = sealedHead;
 const tagBytes = 16;
 const cipher = 'aes-256-gcm';
 
@@ -53,9 +50,8 @@ export class Seal {
   /** Returns null unless one of the keys has sealed `text` for this cookie name. */
   open(text: string): SealedContents | null {
     const bytes = Buffer.from(text, 'base64url');
-    if (bytes[0] !== format || bytes.length < bodyAt + tagBytes) return null;
-    const id = parseSessionId(bytes.subarray(idAt, bodyAt).toString('base64url'), this.#macKeys);
-    if (id === null) return null;
+    const id = parseSealedId(text, this.#macKeys);
+    if (id === null || bytes.length < bodyAt + tagBytes) return null;
     // Every key is tried, because a session keeps its id when it is resealed with a newer key.
     for (const secret of this.#secrets) {
       const opening = createDecipheriv(cipher, keyOf(secret, id), bytes.subarray(nonceAt, idAt));
