@@ -15,6 +15,7 @@ import type { LogRoom } from './log-room.ts';
 import { type FollowedLog, isRetiredLog, type LogSet } from './log-set.ts';
 import type { LogWriter } from './log-writer.ts';
 import type { SessionIndex } from './session-index.ts';
+import type { SpareFile } from './spare-file.ts';
 
 /** Where a rewrite gets a session from. */
 export interface RewriteSource {
@@ -38,6 +39,7 @@ interface MaintainedParts {
     write(entries: readonly RecordInput[], priority: WritePriority): boolean;
   };
   readonly room: LogRoom;
+  readonly spare: SpareFile | null;
   readonly index: SessionIndex;
   readonly logs: LogSet;
   readonly writer: LogWriter;
@@ -67,13 +69,19 @@ export class LogMaintenance {
   #notesIn = [new Set<number>(), new Set<number>()] as const;
 
   constructor(parts: MaintainedParts) {
-    const { index, logs, writer, room, whenDurable } = parts;
+    const { index, logs, writer, room, spare, whenDurable } = parts;
     const hasRoomFor = (bytes: number): boolean => this.#hasRoomForCopies(bytes);
     const shared = { index, whenDurable, hasRoomFor, freed: () => room.measure() };
     const hasFreshNotes = (segment: number) => this.#notesIn.some((notes) => notes.has(segment));
     this.#parts = parts;
     this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes });
-    this.#reclamation = new Reclamation(shared);
+    this.#reclamation = new Reclamation({
+      ...shared,
+      freed() {
+        spare?.regain();
+        room.measure();
+      },
+    });
   }
 
   /** The size of the segments of all logs whose deletion waits for the disk. */
@@ -131,7 +139,11 @@ export class LogMaintenance {
 
   /** Counts torn records, and closes logs that are gone (`LogSet.tidy`). */
   closeEndedLogs(hasEnded: (name: string) => boolean, isMember = (name: string) => !hasEnded(name)): void {
-    this.#parts.logs.tidy(hasEnded, isMember);
+    const { logs, spare } = this.#parts;
+    const before = logs.size;
+    logs.tidy(hasEnded, isMember);
+    // The state file and the folder of a deleted log keep their room until the last worker has closed that file.
+    for (let closed = before - logs.size; closed > 0; closed -= 1) spare?.regain();
   }
 
   /** Whether this process has files to restore. */
@@ -159,7 +171,7 @@ export class LogMaintenance {
   /** The work that is due about once a second. It includes `restore`. */
   runPeriodicWork(hasEnded: (name: string) => boolean = isRetiredLog): void {
     this.restore(hasEnded);
-    this.#parts.room.fillSpare();
+    this.#parts.spare?.fill();
     this.#keptResponseBytes = 0;
     this.#notesIn = [new Set(), this.#notesIn[0]];
     this.#reclamation.restart();

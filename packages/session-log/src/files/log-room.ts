@@ -7,7 +7,6 @@ export interface LogRoomOptions {
   readonly files: LogFiles;
   readonly folder: string;
   readonly bytesMax: number;
-  readonly sparePath: string | null;
   readonly liveBytes: () => number;
   /** Bytes of files that only wait for a sync to be deleted. Writes may count on that room. */
   readonly freeingBytes: () => number;
@@ -19,8 +18,6 @@ const fileSystemShare = 0.9;
 const largeShare = 1 / 16;
 /** The files are measured after so many bytes at most. */
 const unmeasuredBytesMax = 1024 * 1024;
-/** The spare file, and what is cut from it at a time: a block for a folder and one for a file. */
-const [spareBytes, spareStepBytes] = [256 * 1024, 8 * 1024];
 
 const formatMb = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(1)} MB`;
 
@@ -114,39 +111,6 @@ export class LogRoom {
       // The last figures stay. The write itself reports what is wrong with the folder.
     }
     this.#allowance = Math.min(unmeasuredBytesMax, this.#limitBytes / 512);
-  }
-
-  /** Fills the spare file while there is plenty of room. It is for the day when another program fills the file system. */
-  fillSpare(): void {
-    this.#withSpare((files, path, size) => {
-      if (size >= spareBytes) return false;
-      const { bsize, bavail } = files.statfsSync(this.#options.folder);
-      if (bavail * bsize < 8 * spareBytes) return false;
-      const file = files.openSync(path, 'w+', 0o600);
-      try {
-        return files.writeSync(file, Buffer.alloc(spareBytes), 0, spareBytes, 0) > 0;
-      } finally {
-        files.closeSync(file);
-      }
-    });
-  }
-
-  /** Frees a little room on a full file system; false if it cannot. Sign-outs leave half of the spare file for the states of new workers. */
-  useSpare(purpose: 'state' | 'end'): boolean {
-    return this.#withSpare((files, path, size) => {
-      if (size <= (purpose === 'state' ? 0 : spareBytes / 2)) return false;
-      files.truncateSync(path, Math.max(0, size - spareStepBytes));
-      return true;
-    });
-  }
-
-  #withSpare(act: (files: LogFiles, path: string, size: number) => boolean): boolean {
-    const { files, sparePath } = this.#options;
-    try {
-      return sparePath !== null && act(files, sparePath, unlessMissing(() => files.statSync(sparePath))?.size ?? 0);
-    } catch {
-      return false;
-    }
   }
 
   #measureFiles(): number {

@@ -9,6 +9,7 @@ import {
   unlessMissing,
 } from './log-files.ts';
 import { makeSegmentHead, type Segment, type Segments, segmentHeadBytes } from './segments.ts';
+import type { SpareFile } from './spare-file.ts';
 
 /** Offsets are stored in 32 bits. */
 const offsetMax = 2 ** 31;
@@ -18,7 +19,7 @@ export class LogWriter {
   readonly #segments: Segments;
   readonly #files: LogFiles;
   readonly #segmentBytes: () => number;
-  readonly #useSpare: () => boolean;
+  readonly #spare: SpareFile | null;
   #current: Segment | null = null;
   #offset = 0;
   /** A failed write may have left bytes behind `#offset`. */
@@ -35,9 +36,9 @@ export class LogWriter {
   /** Why the last write failed; null when it did not. */
   why: string | null = null;
 
-  /** `segmentBytes`: how large a segment should become. `useSpare` frees room for the state, and returns whether it could. */
-  constructor(segments: Segments, segmentBytes: () => number, useSpare: () => boolean) {
-    this.#useSpare = useSpare;
+  /** `segmentBytes`: how large a segment should become. */
+  constructor(segments: Segments, segmentBytes: () => number, spare: SpareFile | null) {
+    this.#spare = spare;
     this.#segments = segments;
     this.#files = segments.files;
     this.#segmentBytes = segmentBytes;
@@ -157,7 +158,7 @@ export class LogWriter {
       this.#published = this.#state;
     };
     // Without its state a new worker would keep all later ones waiting, and their users could not even read.
-    return this.#attempt(write) || (this.isFull && this.#useSpare() && this.#attempt(write));
+    return this.#attempt(write) || (this.isFull && this.#spare?.spendOn('state', () => this.#attempt(write)) === true);
   }
 
   /** Writes back the segments that another program has deleted. False if that failed. */
