@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
+import { createSecureContext } from 'node:tls';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../testing/harness.ts';
 import { HeaderLines } from '../http/header-lines.ts';
@@ -52,7 +53,8 @@ test('connects to a silent https upstream for all requests at once, so that none
   const server = createTcpServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const origin = new URL(`https://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  const endpoint = { origin, socketPath: null, tls: {}, connectMs: 600_000, idleMs: 60_000, isExternal: true };
+  const tls = { rejectUnauthorized: true, secureContext: createSecureContext(), servername: '' };
+  const endpoint = { origin, socketPath: null, tls, connectMs: 600_000, idleMs: 60_000, isExternal: true };
   const client = new UndiciClient(endpoint, new ConnectionBudget(), 'shared');
   onTestFinished(async () => {
     for (const socket of sockets) socket.destroy();
