@@ -130,6 +130,60 @@ describe('an app with files of its own', () => {
   });
 });
 
+describe('the data and the secrets of a service', () => {
+  const app = appAt(host, '/srv/diary', 8170);
+  const files = ['.env', 'limpet.config.yaml', 'uploads/a', 'shop.db', '/var/lib/diary/shared/shop.db'];
+  const readableBy = (user: string, paths = files): Promise<string> =>
+    app.run(`for path in ${paths.join(' ')}; do ! runuser -u ${user} -- test -r $path || echo $path; done`);
+
+  test('that 4.0.0 has left open are closed by the next install, which keeps what a group has been granted', async () => {
+    await app.create('/srv/4.0.0.tgz');
+    await app.run(
+      [
+        'chmod 644 .env && echo "idle: 1h" >limpet.config.yaml && echo A=1 | tee /etc/diary.env .env.committed >team.env',
+        'mkdir -p inner && echo B=1 >inner/.env && git init -q && git add .env.committed',
+        `${app.install} --writable uploads --writable shop.db --env-file /etc/diary.env`,
+        'groupadd team && useradd -G team mate && chgrp team uploads team.env',
+      ].join('\n'),
+    );
+    expect([await app.put('/uploads/a'), await app.put('/rows/a')]).toEqual(['saved', 'saved']);
+    expect(await readableBy('nobody')).toBe(files.join('\n'));
+
+    const output = await app.run(`npm install /srv/shop/${tarballName}\nnpx limpet service install`);
+    expect(/closed to other users: (.*)/.exec(output)?.[1]?.split(', ').sort()).toEqual([
+      '.env',
+      '.env.committed',
+      '/var/lib/diary',
+      'inner/.env',
+      'limpet.config.yaml',
+      'uploads',
+    ]);
+    expect(output).toContain('warning: all users can read /etc/diary.env. Limpet closes nothing outside');
+    expect(output).toMatch(/all users can read \/srv\/diary\/team\.env.*setfacl -m u:diary:r /);
+    expect(await app.run('stat -c %a:%G /etc/diary.env team.env')).toBe('644:root\n644:team');
+    await host.run('systemctl restart diary');
+    expect([await readableBy('nobody'), await readableBy('mate')]).toEqual(['', 'uploads/a']);
+    expect([await app.get('/secret'), await app.put('/uploads/b'), await app.get('/rows')]).toEqual([
+      'private',
+      'saved',
+      'a',
+    ]);
+    expect(await app.run('runuser -u diary -- find . -maxdepth 1 -type f -writable')).toBe('');
+  });
+
+  test('stay closed after a push, which still updates the committed env and configuration files', async () => {
+    await app.run('rm team.env\nlimpet service uninstall');
+    await app.run(`${app.install} --writable uploads --writable shop.db --git`);
+    expect(await app.run('limpet service install')).not.toContain('closed to other users');
+    const shared = await host.run('cat /var/lib/diary/shared.txt');
+    expect(shared.split('\n').sort()).toEqual(['.env', '?limpet.config.yaml', 'inner/.env', 'shop.db', 'uploads']);
+    await app.push('echo A=2 >.env.committed\necho "idle: 2h" >limpet.config.yaml');
+    expect(await host.run('cd /var/lib/diary/current\ncat .env.committed limpet.config.yaml')).toBe('A=2\nidle: 2h');
+    expect(await readableBy('nobody', [...files, '/var/lib/diary/current/.env.committed'])).toBe('');
+    await app.run('limpet service uninstall');
+  });
+});
+
 describe('a service with --git that 0.2.0 has installed', () => {
   const wiki = appAt(host, '/srv/wiki', 8110);
 

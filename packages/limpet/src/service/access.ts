@@ -2,7 +2,7 @@ import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { walk } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
-import { type Account, asUser, findAccount, tryProgramAs } from './machine.ts';
+import { type Account, asUser, findAccount, tryProgram, tryProgramAs } from './machine.ts';
 import { setAccess } from './root-changes.ts';
 
 /* Lets the service's user read and write files, and opens none to other users. */
@@ -32,7 +32,12 @@ export function findClosed(folder: string, account: Account): readonly string[] 
 
 /** Whether the file's group lets somebody in besides the file's owner and the service. */
 const hasOtherReaders = ({ uid, gid, mode }: Stats, former: Account | null): boolean =>
-  (mode & 0o070) !== 0 && gid !== 0 && gid !== former?.gid && findAccount(String(uid))?.gid !== gid;
+  (mode & 0o070) !== 0 &&
+  gid !== 0 &&
+  gid !== former?.gid &&
+  findAccount(String(uid))?.gid !== gid &&
+  // The group of a service is deleted with its user.
+  tryProgram(['getent', 'group', String(gid)]).isOk;
 
 /**
  * Gives the file to the user's group, which may only read it. If other people are in that group, the user becomes the owner instead.

@@ -20,6 +20,7 @@ import {
   walk,
 } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
+import { ClosedFiles, findInnerServices } from './close-files.ts';
 import {
   recordFileOf,
   repositoryOf,
@@ -55,6 +56,8 @@ export interface NamedFiles {
   readonly outside: readonly string[];
   /** The same for other places, whatever names them. The app may have chosen these, so root changes nothing about them. */
   readonly allOutside: readonly string[];
+  /** The configuration file, the env files and the TLS keys, wherever they are. Absolute. */
+  readonly secrets: readonly string[];
   /** `isConfirmed`: the app cannot have chosen this path. */
   readonly secretFile: { readonly path: string; readonly isConfirmed: boolean } | null;
 }
@@ -90,6 +93,7 @@ export class OwnFiles {
   readonly #changes: Changes;
   readonly #folder: string;
   readonly #state: string;
+  readonly #closed: ClosedFiles;
   /** What the app writes, and root gives to it. */
   #data: readonly string[] = [];
   /** What people edit in the app's folder, and the app only reads. */
@@ -108,6 +112,7 @@ export class OwnFiles {
     [this.#folder, this.#state] = [folder, realOf(stateFolderOf(plan.name)) ?? stateFolderOf(plan.name)];
     const linked = outermost(plan.writable ?? []).find((path) => hasLinkAbove(folder, path));
     if (linked !== undefined) throw serviceError(`a folder above ${linked} is a link: name that folder instead`);
+    this.#closed = new ClosedFiles(plan, account, changes, folder, this.#state);
   }
 
   #asUser<Result>(act: () => Result): Result {
@@ -165,7 +170,7 @@ export class OwnFiles {
     const searched = releases.filter((release) => release === current || statOf(sharedListOf(state)) === undefined);
     // The app can change the repository, so what that lacks proves nothing about the app's folder.
     const [found, inReleases] = [search(folder, cloned), searched.map((release) => search(release, tracked))];
-    const isClosed = (path: string): boolean => ((statOf(join(folder, path))?.mode ?? 0o4) & 0o4) === 0;
+    const isClosed = (path: string): boolean => this.#closed.isPrivate(path);
     const ignored = listIgnored(folder);
     const envFiles = [found, ...inReleases]
       .flatMap((one) => one.envFiles)
@@ -269,8 +274,11 @@ export class OwnFiles {
       this.#changes.warnOfAccess(
         `the user ${account.name} cannot read the secretFile of the configuration, which the app may have chosen. If you have made that file for this service, name it with --secret-file`,
       );
+    const inner = findInnerServices(this.#folder);
     const closed = [
-      ...findClosed(this.#folder, account).map((path) => join(this.#folder, path)),
+      ...findClosed(this.#folder, account)
+        .map((path) => join(this.#folder, path))
+        .filter((path) => !inner.some((one) => isInside(path, one))),
       ...outside.filter((path) => statOf(path)?.isFile() && !may(account, '-r', path)),
     ].filter((path) => path !== secret);
     const opened = new Set(
@@ -296,6 +304,11 @@ export class OwnFiles {
     const given = this.#data.filter((path) => !hasLinkAbove(this.#folder, path) && this.#letWrite(path));
     if (given.length > 0) this.#changes.say(`let the user ${this.#account.name} write ${listed(given)}`);
     return given.length > 0;
+  }
+
+  /** Closes the data and the secrets to other users. Call it after `move`, when systemd has loaded the unit. */
+  closeToOthers(): void {
+    this.#closed.close(this.#data, this.#named.secrets);
   }
 
   #letWrite(path: string): boolean {

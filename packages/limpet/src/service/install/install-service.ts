@@ -93,6 +93,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   writeFiles(install, files, account);
   writeRecord(install, { digests: files.digests, launcher });
   runProgram(['systemctl', 'daemon-reload']);
+  own.closeToOthers();
 
   const served = startService(install, account, files.hasNewUnit || readsMore || writesMore);
   if (namesApp) asUser(account, () => assertServes(plan, appFile, served));

@@ -74,6 +74,7 @@ function findNamedFiles(
     inside: files.flatMap(({ inside }) => inside ?? []),
     outside: files.flatMap(({ path, inside }) => (inside === null ? path : [])),
     allOutside: all.flatMap(({ path, inside }) => (inside === null ? path : [])),
+    secrets: all.filter(({ option }) => ['config', 'envFile', 'tlsKey'].includes(option)).map(({ path }) => path),
     secretFile: secret === undefined ? null : { path: secret.path, isConfirmed: isConfirmed(secret.path) },
   };
 }
