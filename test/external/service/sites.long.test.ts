@@ -172,8 +172,31 @@ describe('the second site', () => {
     await expectSession();
   });
 
-  test('moves the first behind the front, which runs as haproxy', async () => {
-    expect(await host.run(installWiki)).toContain('moving shop behind a front');
+  test("warns of the end of sessions that Limpet does not keep, and leaves the first one's job drained by no killed install", async () => {
+    await host.run(
+      `limpet service install --adopt-sessions off --job 'export: 0 0 29 2 * sleep 1d'\nlimpet restart export`,
+    );
+    await host.run(
+      `cd /srv/wiki\nsystemd-run --unit second --same-dir -p KillMode=process -p StandardOutput=file:/run/said node_modules/.bin/limpet service install app.mjs --domain wiki.test`,
+    );
+    await host.until("grep 'To end that run: limpet kill export --service shop' /run/said");
+    expect(await host.run('cat /run/said')).toContain('the restart will end those in its memory');
+    await host.until('limpet status --json | grep isDrained');
+    await host.run('systemctl kill --kill-whom main -s KILL second');
+    await host.until('! limpet status --json | grep isDrained');
+    await host.run('limpet service install --adopt-sessions on');
+    visits = 0;
+    await expectSession();
+  });
+
+  test('moves the first behind the front, which runs as haproxy, when its scheduled run has ended', async () => {
+    await host.run('limpet restart export');
+    const installing = host.run(`${installWiki} | tee /run/said-now`);
+    await host.until("grep 'limpet kill export' /run/said-now");
+    await host.run('test ! -e /etc/limpet/wiki.service.json\nlimpet kill export');
+    expect(await installing).toMatch(/moving shop behind a front.*keeps its sessions/);
+    expect(JSON.parse(await host.run('limpet status --json')).jobs).toMatchObject([{ state: 'waiting' }]);
+    await host.run('limpet service install --drop-job export');
     await expectSession();
     expect(await curl('https://wiki.test/name')).toBe('wiki');
     expect(await host.run('ps -o user= -C haproxy | sort -u')).toBe('haproxy');

@@ -86,17 +86,31 @@ export const parseResult = (output: string) =>
 
 const statusBytesMax = 16 * 1024 * 1024;
 
-/** The output of `limpet status --json`, from the service's own Limpet and as its user. Null if that takes longer than `timeoutMs`. */
-export function askStatus(service: Service, timeoutMs: number): Promise<string | null> {
+/** How to run the service's own Limpet as its user. `through` is a program that gets its words. Throws LIMPET_SERVICE. */
+export function planCommand(service: Service, args: readonly string[], through: readonly string[] = []) {
   const account = isRoot() ? findAccount(userOf(service)) : undefined;
-  if (account === null) return Promise.resolve('');
-  const words = [service.node, '--', service.command, 'status', '--json'];
+  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
+  const words = [...through, service.node, '--', service.command, ...args];
   const env = { PATH: systemPath, LIMPET_RUN_DIR: service.runDir, ...(account && variablesOf(account)) };
-  const options = { cwd: '/', env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: statusBytesMax } as const;
+  return { words: account ? commandAs(account, words) : words, env };
+}
+
+/** The output of a command of the service's own Limpet, as its user. Null if the timeout has killed it. */
+export function askService(
+  service: Service,
+  args: readonly string[],
+  limits: { readonly timeout?: number; readonly signal?: AbortSignal },
+): Promise<string | null> {
+  const { words, env } = planCommand(service, args);
+  const options = { cwd: '/', env, ...limits, killSignal: 'SIGKILL', maxBuffer: statusBytesMax } as const;
   return new Promise((resolve) => {
     // In a session of its own, the user's code cannot reach root's terminal.
-    execFile('setsid', account ? commandAs(account, words) : words, options, (error, stdout) =>
-      resolve(error?.killed ? null : stdout),
-    );
+    execFile('setsid', words, options, (error, stdout) => resolve(error?.killed ? null : stdout));
   });
 }
+
+/** The output of `limpet status --json`. Null if that takes longer than `timeoutMs`. */
+export const askStatus = (service: Service, timeoutMs: number): Promise<string | null> =>
+  isRoot() && findAccount(userOf(service)) === null
+    ? Promise.resolve('')
+    : askService(service, ['status', '--json'], { timeout: timeoutMs });

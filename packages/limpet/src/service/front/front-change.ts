@@ -1,13 +1,16 @@
 import { httpPort, httpsPort } from '@limpet/core';
+import { hasPublicState } from '../close-files.ts';
 import { domainsOf } from '../https/domains.ts';
-import type { InstalledService, Service } from '../installed-services.ts';
+import { type InstalledService, type Service, stateFolderOf } from '../installed-services.ts';
 import { problemOf, serviceError } from '../machine.ts';
 import { isInUse } from '../ports.ts';
+import { checkTakeover } from '../upgrade-service.ts';
 import { moveSite, planMove } from './first-site.ts';
 import { isFrontUp, planFront, startFront, syncFront, warnOfFewFiles, writeFront } from './haproxy.ts';
+import { HeldJobs, readStatus } from './held-jobs.ts';
 import { assertRecordsAreWhole, innerPortsOf, isAlone, readSites } from './sites.ts';
 
-/** What the install of a site does to the front, if the site is or was behind it. Call `prepare`, and then `finish` or `undo`. */
+/** What the install of a site does to the front, if the site is or was behind it. Call `prepare` and `holdJobs`, and then `finish` or `undo`. */
 export class FrontChange {
   readonly #plan: Service;
   readonly #others: readonly InstalledService[];
@@ -16,6 +19,9 @@ export class FrontChange {
   /** A killed install may have left this site with those ports, and another behind a front that does not exist. */
   readonly #isFirst: boolean;
   #isTouched = false;
+  #heldJobs: HeldJobs | undefined;
+  /** What the first site's restart does to its sessions, as the end of a sentence. */
+  #aboutSessions = '';
 
   constructor(plan: Service) {
     this.#plan = plan;
@@ -48,6 +54,22 @@ export class FrontChange {
           );
   }
 
+  /** If the first site has to restart, waits for its scheduled runs, and lets no new one start. Throws LIMPET_SERVICE, with nothing changed. */
+  async holdJobs(say: (line: string) => void): Promise<void> {
+    const first = this.#others.find(isAlone);
+    if (this.#first === undefined || first === undefined) return;
+    const { appFile, appSessions } = await readStatus(first);
+    if (appSessions?.keptIn === 'limpet') this.#aboutSessions = ', and keeps its sessions';
+    else if (appFile !== null) {
+      this.#aboutSessions = ', which ends any sessions in its memory';
+      say(
+        `warning: ${first.name} has to restart for a second site. Limpet does not keep its sessions, so the restart will end those in its memory`,
+      );
+    }
+    this.#heldJobs = new HeldJobs(first, say);
+    await this.#heldJobs.hold();
+  }
+
   /** Where the authority's requests for the site's names arrive from now on: at a site that serves its own webroot, or at a port. */
   async leadChallenges(): Promise<{ readonly site: string } | { readonly port: number }> {
     if (this.#first !== undefined) return { site: this.#first.name };
@@ -67,14 +89,20 @@ export class FrontChange {
 
   async #move(first: InstalledService, say: (line: string) => void): Promise<void> {
     const { name } = first;
+    // A push or a deploy may have begun while the install has waited.
+    checkTakeover(first, 'check-restart');
+    const wasPublic = hasPublicState(name);
     say(
-      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once, and keeps its sessions. Visitors fail while its app ends, and for about a second more`,
+      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once${this.#aboutSessions}. Visitors fail while its app ends, and for about a second more`,
     );
     await moveSite(first);
+    await this.#heldJobs?.release();
+    if (wasPublic && !hasPublicState(name)) say(`closed to other users: ${stateFolderOf(name)}`);
   }
 
   /** Call it when the site has its former record again. Returns what has failed. */
   async undo(): Promise<readonly string[]> {
+    await this.#heldJobs?.release();
     if (!this.#isTouched) return [];
     return await syncFront().then(
       () => [],

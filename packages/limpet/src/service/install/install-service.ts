@@ -43,6 +43,7 @@ export async function installService(
   await assertPortsAreFree(plan, readServices(), units.isWanted);
   if (plan.hasReleases && !tryProgram(['sh', '-c', 'command -v git-shell']).isOk)
     throw serviceError('--git needs git: install it, for example with apt-get install git');
+  await front?.holdJobs(say);
 
   const wasWanted = units.isWanted;
   // Ctrl-C also ends the program for which this process waits, so the install fails and is undone.
