@@ -4,6 +4,13 @@ import { StringDecoder } from 'node:string_decoder';
 /** Longer lines are truncated and marked, because a line is buffered until it ends. */
 export const lineCharactersMax = 2 * 1024 * 1024;
 
+export const lineEnd = 0x0a;
+/** The last lines of a file are looked for from its end, in pieces of this size. */
+const chunkBytes = 1024 * 1024;
+/** The most that is emitted in one turn of the event loop, during which the supervisor replaces no node and answers no command. */
+export const turnLinesMax = 100_000;
+const turnBytesMax = 64 * 1024 * 1024;
+
 /** Gives the lines of a file that others append to. */
 export class LineReader {
   readonly #fd: number;
@@ -14,6 +21,8 @@ export class LineReader {
   #chunks: string[] = [];
   /** Length of the unfinished line before truncation. */
   #characters = 0;
+  /** The lines that it has emitted. */
+  #count = 0;
   /** Offset of the next byte to read. */
   position: number;
 
@@ -23,28 +32,55 @@ export class LineReader {
     this.#onLine = onLine;
   }
 
-  /** Emits the lines written since the last call, reading at most `bytesMax`. */
-  read(bytesMax: number): void {
+  /** Emits the lines written since the last call, reading at most `bytesMax`, and no further buffer after `linesMax`. */
+  read(bytesMax: number, linesMax?: number): void {
     const { size } = fstatSync(this.#fd);
     // The file was truncated.
     if (size < this.position) this.position = 0;
-    this.#readFrom(this.#fd, Math.min(size - this.position, bytesMax));
+    this.#readFrom(this.#fd, Math.min(size - this.position, bytesMax), linesMax);
   }
 
   /**
-   * After a truncation: emits what a copy of the former file has beyond the position, at most `bytesMax`. Returns whether that was all, and
+   * After a truncation: emits what a copy of the former file has beyond the position, with the limits of `read`. Returns whether that was all, and
    * then goes on at the start of the file.
    */
-  readRestFrom(copy: number, bytesMax = Number.MAX_SAFE_INTEGER): boolean {
-    const rest = fstatSync(copy).size - this.position;
-    this.#readFrom(copy, Math.min(rest, bytesMax));
-    if (rest <= bytesMax) this.position = 0;
-    return rest <= bytesMax;
+  readRestFrom(copy: number, bytesMax = Number.MAX_SAFE_INTEGER, linesMax?: number): boolean {
+    const { size } = fstatSync(copy);
+    this.#readFrom(copy, Math.min(size - this.position, bytesMax), linesMax);
+    if (this.position < size) return false;
+    this.position = 0;
+    return true;
   }
 
-  #readFrom(fd: number, bytes: number): void {
+  /** Whether the unread lines can be emitted in one turn. `fd` may be a copy of the former file. */
+  fitsOneTurn(fd = this.#fd): boolean {
+    return this.#findNewest(fd, fstatSync(fd).size) === this.position;
+  }
+
+  /** Emits the unread lines at once. If they are too many for one turn, it drops the oldest. `fd` may be a copy of the former file. */
+  catchUp(fd = this.#fd): void {
+    const { size } = fstatSync(fd);
+    if (fd === this.#fd && size < this.position) this.position = 0;
+    this.dropUntil(this.#findNewest(fd, size));
+    this.#readFrom(fd, size - this.position);
+  }
+
+  #findNewest(fd: number, size: number): number {
+    return findLastLines(fd, turnLinesMax, Math.max(this.position, size - turnBytesMax), size).start;
+  }
+
+  /** Goes on at a later position, and emits a line that says so. */
+  dropUntil(position: number): void {
+    if (position <= this.position) return;
+    this.finish();
+    this.#onLine(describeDropped(position - this.position, 'read'));
+    this.position = position;
+  }
+
+  #readFrom(fd: number, bytes: number, linesMax = Number.POSITIVE_INFINITY): void {
     let left = bytes;
-    while (left > 0) {
+    const untilCount = this.#count + linesMax;
+    while (left > 0 && this.#count < untilCount) {
       const count = readSync(fd, this.#buffer, 0, Math.min(left, this.#buffer.length), this.position);
       if (count === 0) return;
       this.position += count;
@@ -81,9 +117,35 @@ export class LineReader {
     const line = this.#chunks.join('');
     this.#chunks = [];
     this.#characters = 0;
+    this.#count += 1;
     if (characters > lineCharactersMax) this.#onLine(markCut(line, characters));
     else this.#onLine(line.endsWith('\r') ? line.slice(0, -1) : line);
   }
+}
+
+export const describeDropped = (bytes: number, step: 'read' | 'rotated'): string =>
+  `limpet: ${Math.ceil(bytes / 1024 ** 2)} MiB of lines were dropped, because the app prints faster than its output is ${step}`;
+
+/** Where the last `lines` lines between `from` and `size` begin, and how many of them are lacking. */
+export function findLastLines(
+  fd: number,
+  lines: number,
+  from = 0,
+  size = fstatSync(fd).size,
+): { readonly start: number; readonly missing: number } {
+  if (lines === 0 || size <= from) return { start: Math.max(from, size), missing: lines };
+  const chunk = Buffer.alloc(Math.min(size - from, chunkBytes));
+  let left = lines;
+  // The last character ends the last line.
+  for (let end = size - 1; end > from; end -= chunk.length) {
+    const start = Math.max(from, end - chunk.length);
+    const read = chunk.subarray(0, readSync(fd, chunk, 0, end - start, start));
+    for (let at = read.lastIndexOf(lineEnd); at >= 0; at = at === 0 ? -1 : read.lastIndexOf(lineEnd, at - 1)) {
+      left -= 1;
+      if (left === 0) return { start: start + at + 1, missing: 0 };
+    }
+  }
+  return { start: from, missing: left - 1 };
 }
 
 /** A truncated JSON line must stay valid JSON for log parsers. */

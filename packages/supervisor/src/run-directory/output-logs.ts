@@ -1,13 +1,9 @@
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { attempt } from '@limpet/core';
-import { LineReader } from './line-reader.ts';
+import { findLastLines, LineReader, lineEnd } from './line-reader.ts';
 import { type OutputTime, readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
-
-/** The last lines of a file are looked for from its end, in pieces of this size. */
-const chunkBytes = 1024 * 1024;
-const lineEnd = 0x0a;
 
 /** The names of the logs in a run directory: `n1`, `b1`, `access`, … Throws LIMPET_OTHER_USER if this user may not read it. */
 export function listLogs(runDir: string): readonly string[] {
@@ -91,22 +87,4 @@ export class OutputLogReader {
 function timesOf(path: string, fd: number): readonly OutputTime[] {
   const times = readOutputTimes(path);
   return (times.at(-1)?.size ?? 0) <= fstatSync(fd).size ? times : [];
-}
-
-/** Where the last `lines` lines of the file begin, and how many of them it lacks. */
-function findLastLines(fd: number, lines: number): { readonly start: number; readonly missing: number } {
-  const { size } = fstatSync(fd);
-  if (lines === 0 || size === 0) return { start: size, missing: lines };
-  const chunk = Buffer.alloc(Math.min(size, chunkBytes));
-  let left = lines;
-  // The last character ends the last line.
-  for (let end = size - 1; end > 0; end -= chunk.length) {
-    const start = Math.max(0, end - chunk.length);
-    const read = chunk.subarray(0, readSync(fd, chunk, 0, end - start, start));
-    for (let at = read.lastIndexOf(lineEnd); at >= 0; at = at === 0 ? -1 : read.lastIndexOf(lineEnd, at - 1)) {
-      left -= 1;
-      if (left === 0) return { start: start + at + 1, missing: 0 };
-    }
-  }
-  return { start: 0, missing: left - 1 };
 }

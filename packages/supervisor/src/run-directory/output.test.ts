@@ -21,7 +21,7 @@ import { platform } from '@limpet/transport';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sendSignal } from '../base/proc.ts';
 import { StartOutput } from '../processes/start-output.ts';
-import { lineCharactersMax } from './line-reader.ts';
+import { lineCharactersMax, turnLinesMax } from './line-reader.ts';
 import { OutputFile, OutputFollower } from './output.ts';
 
 let folder = '';
@@ -217,6 +217,74 @@ describe('output', () => {
     while (file.readNew());
     file.close();
     expect(lines.filter((line) => line.startsWith('b'))).toHaveLength(9 * 1_024);
+  });
+
+  test('spreads many short lines over several reads, and drops none', () => {
+    let count = 0;
+    const file = new OutputFile(join(folder, 'n1.log'), () => count++);
+    writeSync(file.lend(), 'y\n'.repeat(200_000));
+    file.finish();
+    file.readNew();
+    expect(count).toBeLessThan(20_000);
+    while (file.readNew());
+    file.close();
+    expect(count).toBe(200_000);
+  });
+
+  test('keeps the beginning and the end of what has outrun the copy of a rotation', async () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1024 ** 2 });
+    const mibOf = (letter: string): string => `${letter.repeat(1_023)}\n`.repeat(1_024);
+    appendFileSync(path, mibOf('a'));
+    file.readNew();
+    // The copy is made in another thread, and the rotation cannot go on before this turn ends.
+    while (statSync(`${path}.1`, { throwIfNoEntry: false })?.size !== 1024 ** 2);
+    appendFileSync(path, mibOf('b').repeat(5) + mibOf('c'));
+    await expect.poll(() => statSync(path).size).toBe(0);
+    while (file.readNew());
+    file.close();
+    const notice = 'limpet: 5 MiB of lines were dropped, because the app prints faster than its output is rotated';
+    const kept = `${mibOf('a')}\n${notice}\n${mibOf('c')}`;
+    expect([readFileSync(`${path}.1`, 'utf8') === kept, `${lines.join('\n')}\n` === kept]).toEqual([true, true]);
+  });
+
+  test.each<[string, (file: OutputFile, flood: () => void) => Promise<void> | void]>([
+    [
+      'a rotation has no copy',
+      async (file, flood) => {
+        flood();
+        file.readNew(1, 0);
+        while (statSync(`${file.path}.1`, { throwIfNoEntry: false })?.size !== statSync(file.path).size);
+        rmSync(`${file.path}.1`);
+        await expect.poll(() => statSync(file.path).size).toBe(0);
+      },
+    ],
+    [
+      'the file is closed',
+      (file, flood) => {
+        flood();
+        file.finish();
+        file.finish(true);
+      },
+    ],
+    [
+      'the file was moved',
+      (file, flood) => {
+        renameSync(file.path, `${file.path}.old`);
+        file.renew();
+        flood();
+        while (file.readNew());
+      },
+    ],
+  ])('emits only the newest lines of a flood in one turn if %s', async (_, act) => {
+    const lines: string[] = [];
+    const file = new OutputFile(join(folder, 'n1.log'), (line) => lines.push(line));
+    const writer = file.lend();
+    await act(file, () => writeSync(writer, `${'y\n'.repeat(1_000_000)}last\n`));
+    file.close();
+    expect(lines.length).toBe(turnLinesMax + 1);
+    expect([lines[0], lines.at(-1)]).toEqual([expect.stringContaining('2 MiB of lines were dropped'), 'last']);
   });
 
   test('goes on in the file that logrotate has created, and leaves the moved file its older lines', () => {

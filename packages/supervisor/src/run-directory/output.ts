@@ -14,7 +14,7 @@ import { attempt } from '@limpet/core';
 import { type Pace, processPace, writeLog } from '@limpet/transport';
 import { freeBytesAt } from '../base/files.ts';
 import { whilePaused } from '../base/proc.ts';
-import { LineReader } from './line-reader.ts';
+import { describeDropped, LineReader } from './line-reader.ts';
 import { OutputTimeIndex } from './output-times.ts';
 
 /** How often the files are polled. Under load that costs less than an event for each line. */
@@ -23,9 +23,9 @@ const pollMs = 100;
 const behindMs = 20;
 /** Read from one file in one turn; the rest comes in the next. */
 const readBytesMax = 256 * 1024;
+const readLinesMax = 16_000;
 /** More unread output than this is not emitted in one turn: that would hold up a failover, and standard output would drop most of it. */
 const burstBytesMax = 6 * 1024 * 1024;
-const all = Number.MAX_SAFE_INTEGER;
 /** A file above this is copied to `<name>.1` and truncated. */
 export const fileBytesMax = 64 * 1024 * 1024;
 /** On a small volume a file is rotated sooner: all files together, without their copies, get this share of the free room. */
@@ -99,7 +99,7 @@ export class OutputFile {
     const { ino, nlink } = fstatSync(this.#fd);
     if (statSync(this.path, { throwIfNoEntry: false })?.ino === ino) return;
     const fd = openSync(this.path, 'a+', 0o600);
-    if (nlink > 0 || this.#copy !== null || !this.#isLent) this.#read(all);
+    if (nlink > 0 || this.#copy !== null || !this.#isLent) this.#catchUp();
     if (this.#isLent) {
       const lines = new LineReader(this.#fd, this.#lines.position, (line) => writeLog(this.#fd, `${line}\n`));
       this.#former = [...this.#former, { fd: this.#fd, lines, keptBytes: lines.position }];
@@ -113,11 +113,16 @@ export class OutputFile {
 
   #read(bytes: number): void {
     if (this.#copy !== null) {
-      if (!this.#lines.readRestFrom(this.#copy, bytes)) return;
+      if (!this.#lines.readRestFrom(this.#copy, bytes, readLinesMax)) return;
       closeSync(this.#copy);
       this.#copy = null;
     }
-    this.#lines.read(bytes);
+    this.#lines.read(bytes, readLinesMax);
+  }
+
+  #catchUp(): void {
+    if (this.#copy !== null) this.#closeCopy(this.#copy, Number.POSITIVE_INFINITY);
+    this.#lines.catchUp();
   }
 
   get #unreadBytes(): number {
@@ -125,16 +130,11 @@ export class OutputFile {
   }
 
   /** Call before the next copy replaces this one. */
-  #closeCopy(copy: number): void {
-    const unread = fstatSync(copy).size - this.#lines.position;
-    if (unread <= burstBytesMax) this.#lines.readRestFrom(copy);
-    else {
-      this.#lines.finish();
-      this.#lines.position = 0;
-      this.#onLine(
-        `limpet: ${Math.round(unread / 1024 ** 2)} MiB of lines were dropped, because the app prints faster than its output is read`,
-      );
-    }
+  #closeCopy(copy: number, bytesMax = burstBytesMax): void {
+    const { size } = fstatSync(copy);
+    if (size - this.#lines.position <= bytesMax) this.#lines.catchUp(copy);
+    else this.#lines.dropUntil(size);
+    this.#lines.position = 0;
     closeSync(copy);
     this.#copy = null;
   }
@@ -159,25 +159,25 @@ export class OutputFile {
   /** Also truncates the former file, which would otherwise grow until its writer ends, even after logrotate has deleted it. */
   #copyLines(former: FormerFile, bytesMax: number): void {
     const { fd, lines } = former;
-    lines.read(all);
+    lines.catchUp();
     if (former.keptBytes > 0 && fstatSync(fd).nlink === 0) former.keptBytes = 0;
     else if (lines.position - former.keptBytes < bytesMax) return;
-    this.#truncate(fd, former.keptBytes, () => lines.read(all));
+    this.#truncate(fd, former.keptBytes, () => lines.catchUp());
     lines.position = former.keptBytes;
   }
 
-  /** Call when the writer has died: emits the rest, including an unfinished last line. More than `bytesMax` is left to later reads. */
-  finish(bytesMax = burstBytesMax): void {
+  /** Call when the writer has died: emits the rest, including an unfinished last line. Unless `isLast`, a burst is left to later reads. */
+  finish(isLast = false): void {
     for (const { fd, lines, keptBytes } of this.#former) {
-      lines.read(all);
+      lines.catchUp();
       lines.finish();
       attempt(() => ftruncateSync(fd, Math.min(keptBytes, lines.position)), undefined);
       closeSync(fd);
     }
     this.#former = [];
     this.#recordTime();
-    if (this.#unreadBytes > bytesMax) return;
-    this.#read(all);
+    if (!isLast && (this.#unreadBytes > burstBytesMax || !this.#lines.fitsOneTurn(this.#copy ?? this.#fd))) return;
+    this.#catchUp();
     this.#lines.finish();
   }
 
@@ -203,7 +203,11 @@ export class OutputFile {
       try {
         // New output matters more than a part of the old.
         if (error !== null) rmSync(copyPath, { force: true });
-        this.#truncate(fd, 0, () => completeCopy(fd, copyPath) || this.#lines.read(all));
+        let copiedBytes = attempt(() => statSync(copyPath).size, null);
+        this.#truncate(fd, 0, () => {
+          if (copiedBytes !== null) copiedBytes = this.#completeCopy(copyPath, copiedBytes);
+          if (copiedBytes === null) lines.catchUp();
+        });
         // The unread lines are emitted from the copy, at the usual pace. All at once, they would be too many for standard output.
         this.#copy = attempt(() => openSync(copyPath, 'r'), null);
         if (this.#copy === null) this.#lines.position = 0;
@@ -213,6 +217,26 @@ export class OutputFile {
         // The disk is not writable, so the file keeps its size.
       }
     });
+  }
+
+  /**
+   * Adds to the copy what the file has beyond `copiedBytes`, and returns the new value of that. If the writers have outrun the copy by more
+   * than a whole file, it adds only the newest part. If the volume is full it deletes the copy and returns null: new output matters more.
+   */
+  #completeCopy(copyPath: string, copiedBytes: number): number | null {
+    try {
+      const { size } = fstatSync(this.#fd);
+      // The reader goes on at its position in the copy, so nothing before that may be left out.
+      const readBytes = Math.max(copiedBytes, Math.min(size, this.#lines.position));
+      const newest = Math.max(readBytes, size - this.#bytesMax);
+      appendRange(this.#fd, copiedBytes, readBytes, copyPath);
+      if (newest > readBytes) appendFileSync(copyPath, `\n${describeDropped(newest - readBytes, 'rotated')}\n`);
+      appendRange(this.#fd, newest, size, copyPath);
+      return size;
+    } catch {
+      rmSync(copyPath, { force: true });
+      return null;
+    }
   }
 
   /**
@@ -228,18 +252,10 @@ export class OutputFile {
   }
 }
 
-/** Adds to the copy what the file has beyond it. If the volume is full it deletes the copy and returns false: new output matters more. */
-function completeCopy(fd: number, copyPath: string): boolean {
-  try {
-    const buffer = Buffer.allocUnsafe(readBytesMax);
-    const { size } = fstatSync(fd);
-    for (let at = statSync(copyPath).size; at < size; at += buffer.length)
-      appendFileSync(copyPath, buffer.subarray(0, readSync(fd, buffer, 0, Math.min(buffer.length, size - at), at)));
-    return true;
-  } catch {
-    rmSync(copyPath, { force: true });
-    return false;
-  }
+function appendRange(fd: number, start: number, end: number, path: string): void {
+  const buffer = Buffer.allocUnsafe(readBytesMax);
+  for (let at = start; at < end; at += buffer.length)
+    appendFileSync(path, buffer.subarray(0, readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at)));
 }
 
 /** Follows a set of files with one timer. */
@@ -280,7 +296,7 @@ export class OutputFollower {
   /** Emits the remaining lines and closes the file. */
   remove(file: OutputFile): void {
     if (!this.#files.delete(file)) return;
-    file.finish(all);
+    file.finish(true);
     file.close();
   }
 
