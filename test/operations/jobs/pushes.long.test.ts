@@ -44,12 +44,12 @@ async function preparePushes(home: string): Promise<(name: string, app?: string)
   };
   const run = async (script: string): Promise<string> => {
     const { code, stdout, stderr } = await runCommand('sh', ['-ec', script], { folder: work, env, timeoutMs: 120_000 });
-    expect(code, stdout + stderr).toBe(0);
+    expect(code, stdout + stderr).toBe(stderr.includes('Nothing was deployed') ? 1 : 0);
     return stdout + stderr;
   };
   await run(`git init -qb main && git config user.name test && git config user.email test@example.org
     npm install --package-lock-only --no-audit && git init -q --bare ../repo.git
-    install ${repository}docs/deploy/post-receive ../repo.git/hooks/`);
+    install ${repository}docs/deploy/pre-receive ../repo.git/hooks/`);
   return (release, app = site) => {
     writeFileSync(join(work, 'worker.js'), workerOf(release));
     writeFileSync(join(work, 'app.mjs'), app);
