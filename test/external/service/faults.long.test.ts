@@ -166,9 +166,7 @@ describe('limpet service uninstall', () => {
   test('leaves only the user and the data, from which the next install goes on', async () => {
     await host.run('cd /\nlimpet service uninstall');
     await host.until('! pgrep -u shop');
-    expect(await host.run('find /etc/systemd /etc/limpet /usr/local/bin -name "shop*" -o -name limpet -type f')).toBe(
-      '',
-    );
+    expect(await host.run('find /etc/systemd /etc/limpet /usr/local -name "shop*" -o -name limpet ! -type d')).toBe('');
     await host.run('npx limpet service install app.mjs --nodes 2');
     await expectSession();
   });

@@ -67,7 +67,7 @@ describe('an app with files of its own', () => {
     await blog.run('echo \'throw new Error("broken")\' >broken.mjs');
     const before = await machineState('/srv/blog');
     const said = await blog.refusal(
-      'limpet service install broken.mjs --git --port 8102 --admin-port 8103 --writable logs',
+      `${blog.install.replace('app.mjs', 'broken.mjs')} --env-file /etc/blog.env --secret-file keys --git --port 8102 --admin-port 8103 --writable logs`,
     );
     expect(said).toMatch(/does not serve.*broken.*blog serves as before/s);
     expect(await machineState('/srv/blog')).toBe(before);
@@ -99,7 +99,7 @@ describe('an app with files of its own', () => {
     await blog.run("sed s/'visit '/'deployed '/ app.mjs >new.mjs\nlimpet deploy new.mjs --over 0s");
     expect(await blog.run('limpet service install --session-sync 1s')).toContain('runs   /srv/blog/new.mjs');
     expect(await blog.get('/')).toBe('deployed 3');
-    expect(await blog.run(`${blog.install} --env-file /etc/blog.env --secret-file keys`)).toContain(
+    expect(await blog.run(`${blog.install} --env-file /etc/blog.env --secret-file keys --drop session-sync`)).toContain(
       'runs   /srv/blog/app.mjs',
     );
     expect(await blog.get('/')).toBe('visit 4');

@@ -7,6 +7,7 @@ import type { ExitCode } from '../base/line/command.ts';
 import type { Screen } from '../base/terminal/screen.ts';
 import { packageFiles } from '../package-files.ts';
 import { may } from './access.ts';
+import { usesMachineLimpet } from './copies/limpet-copy.ts';
 import type { Target } from './find-target.ts';
 import { type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
 import { spawnOffTerminal } from './jobs/own-terminal.ts';
@@ -16,6 +17,8 @@ import { adviseInstall, findUpgradeWarnings } from './upgrade-advice.ts';
 
 /** The other variables of root's shell may hold its credentials. */
 const passedPattern = /^(?:LIMPET_\w+|LC_\w+|LANG|TZ|TERM|COLORTERM|NO_COLOR|PATH|PWD|PORT|NODE_ENV|JOURNAL_STREAM)$/;
+
+const passedSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGWINCH'] as const;
 
 /** Runs a command in a process of the target's user. A service's own Limpet runs it, which a push may have upgraded. */
 export async function runAsUser(
@@ -34,11 +37,14 @@ export async function runAsUser(
   const isDropped = account !== undefined && account.uid !== 0;
   // The command of `limpet run` reads the terminal, so this process stays root's and stands between them.
   const isOffTerminal = isDropped && verb === 'run';
-  if (isDropped && !isOffTerminal) becomeUser(account);
+  // An upgrade needs root's rights again afterwards.
+  const staysRoot = isOffTerminal || (isDropped && verb === 'upgrade');
+  if (isDropped && !staysRoot) becomeUser(account);
   const passed = Object.fromEntries(Object.entries(process.env).filter(([name]) => passedPattern.test(name)));
   const env = isDropped ? { ...passed, ...variablesOf(account) } : process.env;
   // Like a push, the way back must not depend on the current release, whose Limpet may be older or broken.
-  const changesRelease = verb === 'rollback' && others.includes('--previous');
+  const changesRelease =
+    verb === 'rollback' && others.includes('--previous') && !(service && usesMachineLimpet(service));
   const command =
     service !== undefined && !changesRelease && existsSync(service.command) ? service.command : packageFiles.command;
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
@@ -49,7 +55,7 @@ export async function runAsUser(
   const words = [service?.node ?? process.execPath, '--', command, verb, ...given, ...others];
   const cwd = checked === null ? undefined : workingFolderOf(checked);
   const runDir = target.kind === 'service' ? target.service.runDir : target.runDir;
-  const [file = '', ...args] = isOffTerminal ? commandAs(account, words, cwd) : words;
+  const [file = '', ...args] = staysRoot ? commandAs(account, words, cwd) : words;
   const variables = {
     ...env,
     ...(runDir !== undefined && { LIMPET_RUN_DIR: runDir }),
@@ -67,8 +73,9 @@ export async function runAsUser(
       });
   // The link passes through this process, so that the test ends if either process is killed.
   if (testRunner) pipeline(testRunner, child.stdio[3] as Duplex, testRunner, () => {});
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGWINCH'] as const)
-    if (signal !== 'SIGHUP' || !isOffTerminal) process.on(signal, () => child.kill(signal));
+  const signals = passedSignals.filter((signal) => signal !== 'SIGHUP' || !isOffTerminal);
+  const passOn = (signal: NodeJS.Signals): boolean => child.kill(signal);
+  for (const signal of signals) process.on(signal, passOn);
   const [code] = await once(child, 'exit').catch((error: Error) => {
     throw serviceError(
       service === undefined
@@ -76,6 +83,7 @@ export async function runAsUser(
         : `the service's Node or folder is missing (${error.message}): run npx limpet service install again`,
     );
   });
+  for (const signal of signals) process.off(signal, passOn);
   screen.lines(warnings);
   return code ?? 130;
 }

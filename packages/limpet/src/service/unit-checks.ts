@@ -1,9 +1,17 @@
 import { readFileSync } from 'node:fs';
 import { parseEnv } from 'node:util';
 import { attempt } from '@limpet/core';
+import { usesMachineLimpet } from './copies/limpet-copy.ts';
+import type { Service } from './installed-services.ts';
 import { tryProgram } from './machine.ts';
 
 /* What an owner may have added to the unit, and `limpet upgrade` has to find before it ends the supervisor. The service's user checks it. */
+
+/** The command for an upgrade that cannot be a takeover. A plain restart would keep a service's copy of the machine's Limpet. */
+export const formatUpgradeByRestart = (service: Service): string =>
+  usesMachineLimpet(service)
+    ? `limpet upgrade --restart --service ${service.name}`
+    : `systemctl restart ${service.name}`;
 
 /** systemd deletes such a /tmp when the supervisor ends, also for the workers that serve on. `mounts`: the supervisor's mountinfo. */
 export const hasPrivateTmp = (mounts: string): boolean => /^\S+ \S+ \S+ \S*\/systemd-private-\S+ \/tmp /m.test(mounts);
@@ -32,9 +40,10 @@ export function findNodeOptions(shown: string, running: string, read: (file: str
 }
 
 /** Why the next supervisor could not take the running one's place, or null. `process.env` has the variables of the running one. */
-export function findUnitObstacle(name: string, supervisorPid: number, isRestart: boolean): string | null {
+export function findUnitObstacle(service: Service, supervisorPid: number, isRestart: boolean): string | null {
+  const { name } = service;
   if (!isRestart && hasPrivateTmp(attempt(() => readFileSync(`/proc/${supervisorPid}/mountinfo`, 'utf8'), '')))
-    return `${name} has PrivateTmp, so systemd would delete /tmp under the workers that serve. Run: systemctl restart ${name}`;
+    return `${name} has PrivateTmp, so systemd would delete /tmp under the workers that serve. Run: ${formatUpgradeByRestart(service)}`;
   const running = process.env.NODE_OPTIONS ?? '';
   const shown = tryProgram(['systemctl', 'show', '-p', 'Environment', '-p', 'EnvironmentFiles', `${name}.service`]);
   const options = shown.isOk ? findNodeOptions(shown.output, running, (file) => readFileSync(file, 'utf8')) : running;

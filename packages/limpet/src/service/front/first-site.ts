@@ -9,13 +9,13 @@ import {
   recordFileOf,
   startArguments,
 } from '../installed-services.ts';
-import { launcherFile } from '../launcher.ts';
+import { launcherFile, readLauncher } from '../launcher.ts';
 import { problemOf, runProgram, serviceError } from '../machine.ts';
 import { addressesIn } from '../ports.ts';
 import { parseResult } from '../run-as-user.ts';
 import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../service-files.ts';
 import { Units } from '../units.ts';
-import { checkTakeover, runAsService } from '../upgrade-service.ts';
+import { checkTakeover, runAsService } from '../upgrade/upgrade-steps.ts';
 import { removeFront, startFront, syncFront, writeFront } from './haproxy.ts';
 import { findInnerPorts, innerPortsOf, readSites } from './sites.ts';
 
@@ -75,7 +75,7 @@ function checkMove(site: InstalledService): number {
 
 /** A `limpet` command that does not know the front would take it for another program, and leave it behind at an uninstall. */
 function checkLauncher(): void {
-  const owner = readServices().find(({ launcher }) => launcher === readPresent(launcherFile));
+  const owner = readServices().find(({ launcher }) => launcher === readLauncher());
   if (owner !== undefined && Number.parseInt(runProgram([launcherFile, '--version']), 10) < frontSinceMajor)
     throw serviceError(
       `the command ${launcherFile} is too old. Install this version in ${owner.folder}, and run npx limpet service install there`,

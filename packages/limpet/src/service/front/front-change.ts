@@ -4,7 +4,7 @@ import { domainsOf } from '../https/domains.ts';
 import { type InstalledService, type Service, stateFolderOf } from '../installed-services.ts';
 import { problemOf, serviceError } from '../machine.ts';
 import { isInUse } from '../ports.ts';
-import { checkTakeover } from '../upgrade-service.ts';
+import { checkTakeover } from '../upgrade/upgrade-steps.ts';
 import { moveSite, planMove } from './first-site.ts';
 import { isFrontUp, planFront, startFront, syncFront, warnOfFewFiles, writeFront } from './haproxy.ts';
 import { HeldJobs, readStatus } from './held-jobs.ts';

@@ -1,6 +1,9 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { relative } from 'node:path';
+import { release } from '@limpet/core';
 import { may } from '../access.ts';
+import { versionOf } from '../copies/global-install.ts';
+import { usesMachineLimpet } from '../copies/limpet-copy.ts';
 import { isCertbotFile } from '../https/certbot-advice.ts';
 import { startArguments } from '../installed-services.ts';
 import { type Account, asUser, serviceError, type tryProgram, tryProgramAs } from '../machine.ts';
@@ -15,10 +18,13 @@ import { presentFolderOf } from './install-context.ts';
 /** The app may have changed its Limpet or its configuration file, so that a command never ends. */
 export const limited = { timeout: 120_000 };
 
+const commandOf = (plan: ServicePlan): string =>
+  usesMachineLimpet(plan) ? plan.command : (commandIn(presentFolderOf(plan)) ?? plan.hookCommand);
+
 function runLimpet(plan: ServicePlan, account: Account, words: readonly string[]): ReturnType<typeof tryProgram> {
   const folder = presentFolderOf(plan);
   const env = { LIMPET_RUN_DIR: plan.runDir, PWD: folder };
-  return tryProgramAs(account, [plan.node, '--', commandIn(folder) ?? plan.hookCommand, ...words], {
+  return tryProgramAs(account, [plan.node, '--', commandOf(plan), ...words], {
     cwd: folder,
     env,
     ...limited,
@@ -31,19 +37,22 @@ export function askLimpet(plan: ServicePlan, account: Account, words: readonly s
 
 export function assertCanRun(plan: ServicePlan, account: Account): void {
   const folder = presentFolderOf(plan);
-  const command = commandIn(folder) ?? plan.hookCommand;
+  const command = commandOf(plan);
   const closed = [plan.node, plan.folder, folder, command].find((path) => !may(account, '-r', path));
   if (closed !== undefined)
     throw serviceError(
       `the user ${account.name} cannot read ${closed}: install Node for all users, and put the app in a folder such as /srv/${plan.name} that all can read. Or run the service as the login that owns them, with --user`,
     );
+  const remedy = usesMachineLimpet(plan)
+    ? `run limpet upgrade --service ${plan.name}`
+    : 'install this version of Limpet in the app';
   if (!runLimpet(plan, account, ['service', '--help']).isOk)
-    throw serviceError(`${command} is too old for these units, or damaged: install this version of Limpet in the app`);
+    throw serviceError(`${command} is too old for these units, or damaged: ${remedy}`);
   if (
     plan.front !== undefined &&
     !runLimpet(plan, account, ['start', '--help', 'all']).output.includes('--behind-front')
   )
-    throw serviceError(`${command} is too old to serve behind the front: install this version of Limpet in the app`);
+    throw serviceError(`${command} is too old to serve behind the front: ${remedy}`);
 }
 
 /** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
@@ -57,5 +66,16 @@ export function checkSettings(plan: ServicePlan, named: NamedFiles, account: Acc
   const remedy = movable.some((path) => existsSync(path) && !may(account, '-r', path))
     ? `\nIf you have named that file yourself, move it into ${plan.folder}, where Limpet lets the user read it.`
     : '';
-  throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}`);
+  throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}${explainCopy(plan, output)}`);
+}
+
+/** Why the service's copy of Limpet may refuse settings that this Limpet has accepted. */
+function explainCopy(plan: ServicePlan, output: string): string {
+  if (!usesMachineLimpet(plan)) return '';
+  if (output.includes('LIMPET_NO_CLIENT'))
+    return `\nLimpet loads that package from beside its own, so also run npm install with Limpet's tarball in ${plan.folder}.`;
+  const version = versionOf(plan.command);
+  return version === release.version
+    ? ''
+    : `\n${plan.name} has Limpet ${version}. For an option of ${release.version}, first run: limpet upgrade --service ${plan.name}`;
 }

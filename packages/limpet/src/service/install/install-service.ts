@@ -19,6 +19,7 @@ import { Units } from '../units.ts';
 import { assertCanRun, checkSettings } from './ask-limpet.ts';
 import { prepareReleases } from './first-release.ts';
 import { type InstallContext, presentFolderOf, type Say } from './install-context.ts';
+import { provideLimpet } from './provide-limpet.ts';
 import { warnOfBuild } from './push-hook.ts';
 import { assertCanChangeDomains, assertNameIsFree, findFormerUser } from './refusals.ts';
 import { assertServes, forgetDeploy, type Served, startService } from './start-service.ts';
@@ -70,6 +71,7 @@ export async function installService(
 async function applyChanges(install: InstallContext): Promise<Served> {
   const { plan, named, namesApp, units, changes } = install;
   const { account, formerOwner } = prepareUser(install);
+  provideLimpet(install);
   const own = new OwnFiles(plan, named, account, changes);
   const readsMore = own.openForReading(formerOwner);
   assertCanRun(plan, account);

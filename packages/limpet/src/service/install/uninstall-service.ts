@@ -1,21 +1,22 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isInside } from '../app-files.ts';
-import { readPresent, writeWhole } from '../changes.ts';
+import { readPresent } from '../changes.ts';
+import { copyFolderOf } from '../copies/limpet-copy.ts';
 import { syncFront } from '../front/haproxy.ts';
 import { assertRecordsAreWhole } from '../front/sites.ts';
 import { renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf } from '../https/domains.ts';
 import { endRenewal } from '../https/site-certificate.ts';
 import { digestOf, type InstalledService, readServices, recordFileOf } from '../installed-services.ts';
-import { copyFolderOf, launcherFile } from '../launcher.ts';
+import { passLauncherOn } from '../launcher.ts';
 import { runProgram, tryProgram } from '../machine.ts';
 import { frontUnit, unitsFolder } from '../service-files.ts';
 import type { Say } from './install-context.ts';
 
 /** Stops the service, which saves its sessions, and removes the units that Limpet has written. */
 export async function uninstallService(installed: InstalledService, say: Say): Promise<void> {
-  const { name, launcher, front } = installed;
+  const { name, front } = installed;
   if (front !== undefined) assertRecordsAreWhole();
   const units = [`${name}.service`, `${name}.socket`];
   for (const unit of units.filter((one) => tryProgram(['systemctl', 'cat', one]).isOk))
@@ -23,11 +24,7 @@ export async function uninstallService(installed: InstalledService, say: Say): P
   for (const unit of units) removeOwnFile(join(unitsFolder, unit), installed, say);
   endHttps(installed, say);
   rmSync(recordFileOf(name));
-  if (readPresent(launcherFile) === launcher) {
-    const [next] = readServices();
-    if (next === undefined) rmSync(launcherFile);
-    else writeWhole(launcherFile, next.launcher);
-  }
+  passLauncherOn(installed);
   const copy = copyFolderOf(name);
   if (!readServices().some((other) => isInside(other.command, copy))) rmSync(copy, { recursive: true, force: true });
   runProgram(['systemctl', 'daemon-reload']);

@@ -2,7 +2,7 @@ import { dirname } from 'node:path';
 import { isInside } from '../app-files.ts';
 import { readPresent } from '../changes.ts';
 import { digestOf, formatRecord, type InstalledService, recordFileOf, repositoryOf } from '../installed-services.ts';
-import { launcherFile } from '../launcher.ts';
+import { installLauncher } from '../launcher.ts';
 import { type Account, asUser, serviceError } from '../machine.ts';
 import { addressesIn } from '../ports.ts';
 import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../service-files.ts';
@@ -90,10 +90,7 @@ export function writeRecord(
 ): void {
   const { addresses, stopSeconds, hookCommand, ...service } = plan;
   const record = recordFileOf(service.name);
-  for (const file of [record, launcherFile]) changes.makeFolder(dirname(file));
+  changes.makeFolder(dirname(record));
   changes.write(record, formatRecord({ ...service, ...written }));
-  const present = readPresent(launcherFile);
-  if (present === written.launcher || (present !== null && present !== installed?.launcher)) return;
-  changes.write(launcherFile, written.launcher);
-  changes.say(`wrote ${launcherFile}`);
+  installLauncher(written.launcher, installed, changes);
 }

@@ -2,7 +2,6 @@ import { planPools, type Settings } from '@limpet/config';
 import { resolveApp } from '../../base/app/app-command.ts';
 import { type Invocation, usageError } from '../../base/line/command.ts';
 import type { Service } from '../installed-services.ts';
-import { commandIn } from './choose-limpet.ts';
 import type { Place } from './choose-place.ts';
 import type { ServiceConfig, ServiceConfigs } from './read-config.ts';
 
@@ -30,14 +29,8 @@ export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceC
 export const appInFolder = (app: AppWords, config: ServiceConfig): AppWords =>
   app.isAppInRelease ? { words: config.app === undefined ? [] : [config.app], rest: [] } : app;
 
-export function assertFitsReleases(
-  call: Invocation,
-  { folder, hasReleases }: Place,
-  app: AppWords,
-  settings: Settings,
-): void {
-  if (hasReleases && !(hasApp(app) && commandIn(folder) !== null))
-    throw usageError('--git needs an app that depends on Limpet: run npm install with its tarball in this folder');
+export function assertFitsReleases(call: Invocation, { hasReleases }: Place, app: AppWords, settings: Settings): void {
+  if (hasReleases && !hasApp(app)) throw usageError('--git needs an app: name its file or its command');
   if (hasReleases && !settings.asIs && app.words.some((word) => word.startsWith('/')))
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
   if (!hasReleases && call.flags.has('--shared'))

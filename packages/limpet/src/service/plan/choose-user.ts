@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { type Invocation, usageError } from '../../base/line/command.ts';
 import { findLoginNode, isLogin } from '../account.ts';
 import { isInside } from '../app-files.ts';
+import { isInCopy } from '../copies/limpet-copy.ts';
 import { type InstalledService, type Service, userOf } from '../installed-services.ts';
-import { isInCopy } from '../launcher.ts';
 import { type Account, findAccount, findNode, isRoot, systemPath } from '../machine.ts';
 
 /* As whom the service runs, and on which Node. */

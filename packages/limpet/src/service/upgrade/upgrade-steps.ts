@@ -1,0 +1,84 @@
+import { type ExitCode, type Invocation, printResult } from '../../base/line/command.ts';
+import { syncFront } from '../front/haproxy.ts';
+import { type Service, startArguments, userOf, workingFolderOf } from '../installed-services.ts';
+import { findAccount, serviceError, tryProgramAs } from '../machine.ts';
+import { runAsUser } from '../run-as-user.ts';
+import type { Units } from '../units.ts';
+
+/*
+ * Root's part of `limpet upgrade`. Only root can talk to systemd, and only the service's user may talk to the cluster. So the Limpet and the
+ * Node of the unit take the steps `check` and `finish`, as that user. They may be of another release, so these names must stay.
+ */
+
+export const stepFlag = '--step';
+
+/** The app may have changed its Limpet or its configuration file, so that the check never ends. */
+const checkMs = 120_000;
+
+export interface Upgrade {
+  readonly call: Invocation;
+  /** With the Node and the Limpet of its unit. */
+  readonly service: Service;
+  readonly units: Units;
+  readonly say: (line: string) => void;
+}
+
+/** Prints progress, which `--json` leaves out. */
+export const sayOf =
+  ({ flags, screen }: Invocation): Upgrade['say'] =>
+  (line) =>
+    void (flags.has('--json') || screen.out(line));
+
+/** Checks the Limpet of `next`, and updates the front. `startsAnew`: it takes no processes over. */
+export async function prepare({ say }: Upgrade, next: Service, startsAnew: boolean): Promise<void> {
+  say(`checking ${next.command} with ${next.node}`);
+  if (startsAnew) checkWith(next, ['check', ...startArguments(next)]);
+  else checkTakeover(next, 'check');
+  if (next.front === undefined) return;
+  say('reloading the front');
+  await syncFront(true);
+}
+
+/** The new supervisor replaces the other processes. */
+export async function finish({ call, service }: Upgrade): Promise<ExitCode> {
+  call.screen.progress(null);
+  const words = ['upgrade', `${stepFlag}=finish`, ...(call.flags.has('--json') ? ['--json'] : [])];
+  return await runAsUser({ kind: 'service', service }, words, call.screen);
+}
+
+export function restart(upgrade: Upgrade): ExitCode {
+  const { service, units, say } = upgrade;
+  say(`restarting ${service.name}`);
+  const journal = units.start();
+  if (journal === null) return report(upgrade, 'has restarted with');
+  throw serviceError(`${service.name} does not serve. journalctl -u ${service.name} says:\n${journal}`);
+}
+
+export function report({ call, service }: Upgrade, what: string): 0 {
+  const limpet = runAsService(service, ['--version']).output;
+  return printResult(call, { service: service.name, limpet }, [`${service.name} ${what} Limpet ${limpet}`]);
+}
+
+/** Runs a command of the service's own Limpet, as its user and in its folder. */
+export function runAsService(service: Service, words: readonly string[]): ReturnType<typeof tryProgramAs> {
+  const { node, command, runDir } = service;
+  const account = findAccount(userOf(service));
+  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
+  const options = { cwd: workingFolderOf(service), env: { LIMPET_RUN_DIR: runDir }, timeout: checkMs };
+  return tryProgramAs(account, [node, '--', command, ...words], options);
+}
+
+/** Throws LIMPET_SERVICE unless the unit's Limpet runs on its Node, and can take the cluster over or restart it. */
+export const checkTakeover = (service: Service, step: 'check' | 'check-restart'): void =>
+  checkWith(service, ['upgrade', `${stepFlag}=${step}`]);
+
+function checkWith(service: Service, words: readonly string[]): void {
+  const { node, command } = service;
+  const checked = runAsService(service, words);
+  if (checked.isOk) return;
+  const version = runAsService(service, ['--version']);
+  const problem = !version.isOk
+    ? `${command} does not run with ${node}:\n${version.output}\nInstall a Limpet and a Node that work together.`
+    : checked.output.replace(/^limpet: /, '');
+  throw serviceError(`${problem}\nNothing was changed.`);
+}
