@@ -12,6 +12,7 @@ import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
 import { backgroundName, backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
 import type { OutputFile } from '../run-directory/output.ts';
+import type { ReleaseJobs } from '../settings/release-jobs.ts';
 import { type ExitStatus, formatExit, type ProcessWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { jobLaunch } from './launch-specs.ts';
@@ -35,13 +36,15 @@ export class Jobs {
   readonly #environment: ProcessEnvironment;
   readonly #publicPort: number;
   readonly #machine: JobMachine;
+  readonly #releaseJobs: ReleaseJobs;
   readonly #runs = new Map<JobRecord, LiveRun>();
   readonly #outputs = new Map<JobRecord, OutputFile>();
   #isOpened = false;
   #background: Pick<LiveRun, 'group' | 'ending'> | null = null;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(environment: ProcessEnvironment, state: OperationState, publicPort: number) {
+  constructor(environment: ProcessEnvironment, state: OperationState, publicPort: number, releaseJobs: ReleaseJobs) {
+    this.#releaseJobs = releaseJobs;
     this.#environment = environment;
     this.#publicPort = publicPort;
     this.#machine = new JobMachine(readJobs(environment.run), state);
@@ -110,7 +113,8 @@ export class Jobs {
   }
 
   #step(event: JobEvent): void {
-    const now = { lines: this.#environment.options.job, nowMs: Date.now(), monotonicMs: performance.now() };
+    const [lines, { isOfReleases }] = [this.#releaseJobs.currentLines(), this.#releaseJobs];
+    const now = { lines, isOfReleases, nowMs: Date.now(), monotonicMs: performance.now() };
     withOneScan(() => {
       for (const effect of this.#machine.step(event, now)) this.#perform(effect);
     });

@@ -19,12 +19,16 @@ export function writeJobs({ jobs: path }: RunDirectory, stored: StoredJobs, dura
 
 /** Pids mean nothing after a reboot, and the processes in a copy of a run directory belong to the original. */
 export function readJobs(run: RunDirectory): StoredJobs {
-  const { jobs, isRestarting, restarts, mark, boot } = Object(readJson(run.jobs)) as Record<string, unknown>;
+  const { jobs, isRestarting, restarts, mark, absentDrained, boot } = Object(readJson(run.jobs)) as Record<
+    string,
+    unknown
+  >;
   const stored = {
     jobs: (Array.isArray(jobs) ? jobs : []).filter(isRecord),
     isRestarting: isRestarting === true,
     restarts: Number(restarts) || 0,
     mark: typeof mark === 'string' ? mark : undefined,
+    ...(Array.isArray(absentDrained) && { absentDrained: absentDrained.map(String) }),
   };
   return boot === bootId() && !isCopy(run) ? stored : withoutProcesses(stored);
 }

@@ -21,6 +21,7 @@ import { describeRelease, restorePrevious } from '../../service/push/previous-re
 import { commitOf } from '../../service/push/release-record.ts';
 import { GitRepository } from '../../service/push/repository.ts';
 import { PushSite } from '../../service/push/site.ts';
+import { listUnapplied } from '../output/release-settings.ts';
 import { describeWait } from './deploy.ts';
 
 export const rollback = clientCommand({
@@ -110,6 +111,7 @@ async function rollBackPush(call: Invocation): Promise<0> {
     isChanged
       ? `The last push is taken back: ${state}. Revert or repair its commits before you push again.`
       : `The last push is taken back already: ${state}. To go further back, push a revert.`,
+    ...(await listUnapplied(call, site)),
   ]);
 }
 
