@@ -13,16 +13,13 @@ export interface CacheFolder {
   readonly build: string | null;
 }
 
-// Saved before it is wrapped, because a read of BUILD_ID is what makes a worker look for the build.
-const { readFileSync } = fs;
-
 const cachesOf = (runDir: string): string => join(runDir, 'next-cache');
 
 /** `generateBuildId` can give every build the same id, so the time counts too. A backup keeps only its seconds. Throws without a build. */
 function nameOf(build: string): string {
   const file = join(build, 'BUILD_ID');
   const builtAt = Math.floor(fs.statSync(file).mtimeMs / 1_000);
-  return createHash('sha256').update(`${build}\0${builtAt}\0`).update(readFileSync(file)).digest('hex').slice(0, 16);
+  return createHash('sha256').update(`${build}\0${builtAt}\0`).update(fs.readFileSync(file)).digest('hex').slice(0, 16);
 }
 
 export function listCacheFolders(runDir: string): readonly CacheFolder[] {

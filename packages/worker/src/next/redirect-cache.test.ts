@@ -37,8 +37,11 @@ function makeApp(buildPath = '.next') {
   const run = (code: string): unknown => {
     const program = `import fs from 'node:fs';
       import { dirname } from 'node:path';
-      import { withNextCache } from '${dist}command-variables.js';
-      import { redirectNextCache } from '${dist}redirect-cache.js';
+      import { onFileCall } from '${dist}../process/file-calls.js';
+      // A worker has wrapped the function before it loads these modules.
+      onFileCall('readFile', () => {});
+      const { withNextCache } = await import('${dist}command-variables.js');
+      const { redirectNextCache } = await import('${dist}redirect-cache.js');
       if (process.getuid() === 0) process.setuid(65534);
       redirectNextCache('${runDir}');
       const at = (path) => '${build}/' + path;

@@ -43,7 +43,15 @@ export function redirectNextCache(runDir: string): void {
   onFileCall('readFile', ({ args: [file] }) => {
     if (typeof file !== 'string' || !file.endsWith('/BUILD_ID') || folders.has(dirname(file))) return;
     const build = dirname(file);
-    if (fs.existsSync(file)) folders.set(build, isReadOnlyBuild(build) ? openCacheFolder(runDir, build) : null);
+    if (!fs.existsSync(file)) return;
+    // First, because opening the folder reads BUILD_ID too.
+    folders.set(build, null);
+    try {
+      if (isReadOnlyBuild(build)) folders.set(build, openCacheFolder(runDir, build));
+    } catch (error) {
+      // A full disk must not keep the site from starting.
+      process.stderr.write(`limpet: Next.js cannot save its caches until the next restart: ${error}\n`);
+    }
   });
   for (const { names, isRead, pages } of calls) {
     const redirect = (file: unknown): unknown => {
