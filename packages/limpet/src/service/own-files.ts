@@ -21,6 +21,7 @@ import {
 } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
 import { ClosedFiles, findInnerServices } from './close-files.ts';
+import { findSharedNextOutput, unshareNextOutput } from './install/next-builds.ts';
 import {
   recordFileOf,
   repositoryOf,
@@ -31,7 +32,14 @@ import {
 } from './installed-services.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from './machine.ts';
 import { listReleases } from './push/release-record.ts';
-import { handOver, linkInAppFolder, makeAppFolder, resolveSafely, takeBack } from './root-changes.ts';
+import {
+  handOver,
+  linkInAppFolder,
+  makeAppFolder,
+  resolveSafely,
+  takeBack,
+  unlinkInAppFolder,
+} from './root-changes.ts';
 import {
   type AppCopy,
   formatSharedList,
@@ -100,6 +108,8 @@ export class OwnFiles {
   #settings: readonly string[] = [];
   /** The lines of `shared.txt`. */
   #list: readonly SharedPath[] = [];
+  /** What Next.js makes and the releases have shared so far, each with the data in it that stays shared. */
+  #nextOutput: ReadonlyMap<string, readonly string[]> = new Map();
   /** What each release has a link for. Without releases, the files that move out of the app's folder. */
   shared: readonly SharedPath[] = [];
 
@@ -180,8 +190,12 @@ export class OwnFiles {
       envFilePattern.test(basename(path)) || basename(path) === '.npmrc' || this.#named.inside.includes(path);
     const flagged = this.#named.shared.filter((path) => !this.#isOnlyForReleases(path, releases));
     const data = [...writable, ...found.data, ...flagged.filter((path) => !isSetting(path))];
-    const before =
+    const former =
       statOf(sharedListOf(state)) === undefined ? this.#recoverList([folder, current]) : readSharedList(state);
+    this.#nextOutput = findSharedNextOutput(this.#places, former);
+    const before = former.flatMap(
+      (one) => this.#nextOutput.get(one.path)?.map((path) => ({ path, isFallback: false })) ?? one,
+    );
     const always = [
       ...data,
       ...inReleases.flatMap((one) => one.data),
@@ -349,13 +363,19 @@ export class OwnFiles {
   /** Whether `move` has work to do, for which the service must stop. */
   get needsStop(): boolean {
     const files = new SharedFiles(this.#places, this.#changes);
-    return this.shared.some((one) => this.#hasWork(files, one));
+    return this.#nextOutput.size > 0 || this.shared.some((one) => this.#hasWork(files, one));
   }
 
   /** Moves the data to its one place, and links the shared paths. Call it after `openForWriting`. */
   move(): void {
     const [account, changes] = [this.#account, this.#changes];
     const files = new SharedFiles(this.#places, changes);
+    for (const [path, data] of this.#nextOutput) {
+      this.#asUser(() => unshareNextOutput(this.#places, path, data, changes));
+      // A build in the app's folder would follow the symlink to what the app has written.
+      if (!hasLinkAbove(this.#folder, path) && this.#isLinkToHome(path))
+        unlinkInAppFolder(join(this.#folder, path), changes);
+    }
     for (const one of this.shared.filter((shared) => this.#hasWork(files, shared))) {
       const [own, home, aside] = [
         join(this.#folder, one.path),

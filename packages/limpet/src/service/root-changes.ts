@@ -123,6 +123,12 @@ export function linkInAppFolder(path: string, target: string, changes: Changes):
   changes.onUndo(() => atName(path, unlinkSync));
 }
 
+export function unlinkInAppFolder(path: string, changes: Changes): void {
+  const target = readlinkSync(path);
+  atName(path, unlinkSync);
+  changes.onUndo(() => atName(path, (name) => symlinkSync(target, name)));
+}
+
 const rename = (from: string, to: string): void => atName(from, (one) => atName(to, (other) => renameSync(one, other)));
 
 /** Moves what belongs to the user out of the app's folder, into a folder of the user. An undo also moves back what appears later. */

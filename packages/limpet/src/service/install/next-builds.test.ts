@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Changes } from '../changes.ts';
 import { isNextOutput } from '../next-output.ts';
 import { listFiles } from '../push/release-record.ts';
-import { findDataInBuild, unshareNextOutput } from './next-builds.ts';
+import { findSharedNextOutput, unshareNextOutput } from './next-builds.ts';
 
 /** A service whose releases share `path`, which has these files. */
 function makeSite(path: string, files: readonly string[], names: readonly string[]) {
@@ -54,7 +54,7 @@ test('gives the only release its build back with its revalidated pages, and keep
   const own = ['.next/BUILD_ID', '.next/server/app/uploads/page.js', '.next/server/route-cache/index.html'];
   const data = ['.next/standalone/app.db', '.next/standalone/app.db-wal', '.next/standalone/uploads/a.png'];
   const places = makeSite('.next', [...own, ...data], ['0-installed']);
-  const found = findDataInBuild(places, '.next');
+  const found = findSharedNextOutput(places, [{ path: '.next' }]).get('.next') ?? [];
   expect(found).toEqual(['.next/standalone/app.db', '.next/standalone/uploads']);
   const changes = new Changes();
   unshareNextOutput(places, '.next', found, changes);

@@ -7,7 +7,7 @@ import { type Changes, realOf, statOf } from '../changes.ts';
 import { dataFolderPattern, isDatabaseFile, isUploadFolder } from '../file-kinds.ts';
 import { runProgram } from '../machine.ts';
 import { isNextOutput, pathInNextBuild } from '../next-output.ts';
-import { isOwnLink, type SharedPlaces } from '../shared-files.ts';
+import { isOwnLink, type SharedPath, type SharedPlaces } from '../shared-files.ts';
 
 /* Gives each release a build of Next.js of its own. Call all of it as the service's user. */
 
@@ -21,8 +21,18 @@ export function copyNextCaches(runDir: string, folder: string, release: string):
   }
 }
 
-/** The uploads and databases that the app keeps in a shared folder of Next.js, relative to the app's folder. */
-export function findDataInBuild({ state, current }: SharedPlaces, path: string): readonly string[] {
+/** Those of the shared paths that Next.js makes, each with the uploads and databases that the app keeps in it. */
+export const findSharedNextOutput = (
+  places: SharedPlaces,
+  shared: readonly Pick<SharedPath, 'path'>[],
+): ReadonlyMap<string, readonly string[]> =>
+  new Map(
+    shared
+      .filter(({ path }) => isNextOutput(places.current, path))
+      .map(({ path }) => [path, findDataInBuild(places, path)]),
+  );
+
+function findDataInBuild({ state, current }: SharedPlaces, path: string): readonly string[] {
   const home = realOf(join(state, 'shared', path));
   const data: string[] = [];
   if (home === null) return data;

@@ -10,6 +10,7 @@ import type { NamedFiles } from '../own-files.ts';
 import { isAppCode, isInPackage, isListable } from '../shared-files.ts';
 import { type AppWords, findAppFile } from './choose-app.ts';
 import type { Place } from './choose-place.ts';
+import { skipNextOutput } from './next-paths.ts';
 import type { ServiceConfig } from './read-config.ts';
 
 /* The paths that the app may write, that its releases share, and that its settings name. */
@@ -26,9 +27,10 @@ export function choosePaths(
   const appFile = asUser(account, () => findAppFile(app, real, config.settings));
   const pathsOf = (flag: string): readonly string[] =>
     (call.flags.get(flag) ?? []).map((path) => readOwnPath(flag, path, place.folder, appFile));
-  const writable = [...new Set([...(installed?.writable ?? []), ...pathsOf('--writable')])];
-  const named = { shared: pathsOf('--shared'), ...findNamedFiles(config, place) };
-  const shared = [...new Set([...(installed?.shared ?? []), ...named.shared])];
+  const isWanted = skipNextOutput(place, installed, account, call.screen.err);
+  const writable = [...new Set([...(installed?.writable ?? []), ...pathsOf('--writable')])].filter(isWanted);
+  const named = { shared: pathsOf('--shared').filter(isWanted), ...findNamedFiles(config, place) };
+  const shared = [...new Set([...(installed?.shared ?? []), ...named.shared])].filter(isWanted);
   return { paths: { ...(writable.length > 0 && { writable }), ...(shared.length > 0 && { shared }) }, named };
 }
 
