@@ -37,7 +37,17 @@ async function runningVersions(name: string): Promise<readonly string[]> {
   return [...new Set([release.version, ...copies])];
 }
 
-const get = (port: number): Promise<string> => host.run(`curl -fsS -m 60 http://127.0.0.1:${port}/`);
+/** Responds as load.mjs expects, without any package. */
+const notesApp = `require('node:http').createServer((req, res) => {
+  const visits = Number(/visits=(\\d+)/.exec(req.headers.cookie)?.[1] ?? 0) + 1;
+  if (req.url === '/secret') res.end(process.env.SECRET ?? 'fallback');
+  else if (req.method === 'POST') res.end('Cannot POST /');
+  else res.setHeader('set-cookie', 'visits=' + visits).end('visit ' + visits + '\\n');
+}).listen(process.env.PORT);
+`;
+
+const readSecret = (): Promise<string> => host.run('curl -fsS -m 60 http://127.0.0.1:8110/secret');
+const readPage = (): Promise<string> => host.run('curl -fsS -m 60 http://127.0.0.1:8120/');
 const oneLine = (text: string): string => text.replace(/\s+/g, ' ');
 
 const orders = appAt(host, '/srv/orders', 8100);
@@ -48,7 +58,7 @@ const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\
 const pushPage = (text: string): Promise<string> =>
   host.run(`mkdir -p /srv/pages-work
 cd /srv/pages-work
-echo ${text} >index.html
+echo ${text} >page.txt
 chown -R pages: .
 runuser -u pages -- sh -c 'git init -qb main && git add -A && git -c user.name=test -c user.email=test@localhost commit -qm page'
 runuser -u pages -- env OVER=0s git push /var/lib/pages/repo.git main 2>&1`);
@@ -95,16 +105,13 @@ describe('the launcher', () => {
 
 describe('a folder without a package.json', () => {
   test("gets a copy of the machine's Limpet, which its user cannot change", async () => {
-    host.write(
-      '/srv/notes/app.js',
-      "require('http').createServer((_, res) => res.end(process.env.SECRET ?? 'fallback')).listen(process.env.PORT);",
-    );
+    host.write('/srv/notes/app.js', notesApp);
     host.write('/srv/notes/.env', 'SECRET=real\n');
     const output = await host.run(
       'cd /srv/notes\numask 077\nlimpet service install app.js --nodes 2 --port 8110 --env-file .env --writable uploads',
     );
     expect(oneLine(output)).toContain(`notes runs a copy of this Limpet ${first}`);
-    expect([await get(8110), await runningVersions('notes')]).toEqual(['real', [first]]);
+    expect([await readSecret(), await runningVersions('notes')]).toEqual(['real', [first]]);
     expect(await host.run('runuser -u notes -- find /usr/local/lib/limpet -writable\nls -A /srv/notes')).toBe(
       '.env\napp.js\nuploads',
     );
@@ -113,14 +120,14 @@ describe('a folder without a package.json', () => {
   test('takes pushes, and goes back to its previous release', async () => {
     host.write('/srv/pages/index.html', 'one');
     await host.run(
-      "cd /srv/pages\nlimpet service install --as-is 'python3 -m http.server -b 127.0.0.1 $PORT' --port 8120 --git --job 'sleep 1d'",
+      "cd /srv/pages\nlimpet service install --as-is 'python3 -m http.server -b 127.0.0.1 $PORT' --port 8120 --git --build 'cp page.txt index.html' --job 'sleep 1d'",
     );
-    expect(await get(8120)).toBe('one');
+    expect(await readPage()).toBe('one');
     await pushPage('two');
     await pushPage('three');
-    expect(await get(8120)).toBe('three');
+    expect(await readPage()).toBe('three');
     await host.run('limpet rollback --previous --service pages');
-    expect(await get(8120)).toBe('two');
+    expect(await readPage()).toBe('two');
   });
 });
 
@@ -130,14 +137,14 @@ describe('an install that names the app', () => {
     const [command = ''] = said.match(/^ {2}limpet .*/m) ?? [];
     expect(command.trim()).toBe('limpet service install app.js --nodes 2 --port 8110 --env-file .env');
     await host.run(`cd /srv/notes\n${command}`);
-    expect(await get(8110)).toBe('real');
+    expect(await readSecret()).toBe('real');
   });
 
   test('loses a flag to --drop, which moves no data', async () => {
     await host.run('runuser -u notes -- touch /srv/notes/uploads/a');
     const output = await host.run('limpet service install --service notes --drop --env-file --drop writable=uploads');
     expect(output).toMatch(/removed --env-file \.env\n.*removed --writable uploads\. Its data stays/);
-    expect([await get(8110), await host.run('ls /srv/notes/uploads')]).toEqual(['fallback', 'a']);
+    expect([await readSecret(), await host.run('ls /srv/notes/uploads')]).toEqual(['fallback', 'a']);
     expect(await host.run('cat /etc/limpet/notes.service.json')).not.toMatch(/uploads|env-file/);
   });
 });
@@ -176,11 +183,18 @@ describe('a global install', () => {
 
   test('whose start fails leaves a restarted service on its version', async () => {
     expect(oneLine(await host.refusal('limpet upgrade --restart --service notes'))).toContain('serves as before');
-    expect([await get(8110), await runningVersions('notes')]).toEqual(['fallback', [first]]);
+    expect([await readSecret(), await runningVersions('notes')]).toEqual(['fallback', [first]]);
+  });
+
+  test('whose upgrade is interrupted leaves the service on its version', async () => {
+    await installGlobally(second);
+    const pressCtrlC = "until grep -qs 'balancers' /run/tty; do sleep 0.05; done; printf '\\3'; sleep 1";
+    await host.attempt(`{ ${pressCtrlC}; } | TERM=xterm script -qefc 'limpet upgrade --all' /run/tty`);
+    expect(oneLine(await host.run('cat /run/tty'))).toMatch(/notes keeps Limpet .* has not touched orders, pages/);
+    expect(await runningVersions('notes')).toEqual([first]);
   });
 
   test('reaches every service without a Limpet of its own through upgrade --all', async () => {
-    await installGlobally(second);
     let output = '';
     await host.underLoad('http://127.0.0.1:8110/', async () => {
       output = oneLine(await host.run('cd /\nlimpet upgrade --all'));
@@ -189,7 +203,7 @@ describe('a global install', () => {
     expect(output).toContain(
       `orders runs Limpet ${version}, and this command is ${second}. Its Limpet comes with each push`,
     );
-    expect([await get(8120), await orders.get('/')]).toEqual(['four', 'fourth 5']);
+    expect([await readPage(), await orders.get('/')]).toEqual(['four', 'fourth 5']);
   });
 
   test('reaches a stopped service, which stays stopped, and old copies are deleted', async () => {
@@ -208,7 +222,7 @@ describe("a service with the machine's Limpet", () => {
     await host.run('npm uninstall -g limpet');
     await host.reboot();
     await pushPage('five');
-    expect([await get(8110), await get(8120), await orders.get('/')]).toEqual(['fallback', 'five', 'fifth 6']);
+    expect([await readSecret(), await readPage(), await orders.get('/')]).toEqual(['fallback', 'five', 'fifth 6']);
     for (const name of ['notes', 'orders', 'pages']) expect(await runningVersions(name)).toEqual([third]);
   });
 

@@ -4,7 +4,7 @@ import { replacesCopy } from './global-install.ts';
 
 const [older, same, newer] = ['0.10.0', release.version, '100.0.0'];
 
-test.each(['/usr/lib/node_modules/limpet', '/root/.nvm/versions/node/v26.0.0/lib/node_modules/limpet'])(
+test.each(['/usr/lib/node_modules/limpet', '/opt/nvm/versions/node/v26.0.0/lib/node_modules/limpet'])(
   'the global install in %s replaces a copy of any version',
   (folder) => {
     expect([older, same, newer].map((version) => replacesCopy(version, folder))).toEqual([true, true, true]);

@@ -16,7 +16,7 @@ import {
   restart,
   runAsService,
   stepFlag,
-  type Upgrade,
+  type UpgradeContext,
 } from './upgrade-steps.ts';
 
 /* The upgrade of a service that runs a copy of the machine's Limpet. */
@@ -29,7 +29,7 @@ export const getsNewCopy = (service: Service): boolean =>
   usesMachineLimpet(service) && replacesCopy(attempt(() => versionOf(service.command), null));
 
 /** Gives the service a copy of this Limpet. After a failure or an interruption, the service has its former copy again. */
-export async function upgradeCopy(upgrade: Upgrade, isRestart: boolean): Promise<ExitCode> {
+export async function upgradeCopy(upgrade: UpgradeContext, isRestart: boolean): Promise<ExitCode> {
   const { service, units, say } = upgrade;
   const [copied, linked, isRunning] = [new Changes(), new Changes(), units.isWanted];
   using interruption = postponeSignals();
@@ -87,7 +87,7 @@ function postponeSignals(): Disposable & { throwIfSignalled(): Promise<void> } {
 
 /** Returns the service to its former copy, and a sentence about its state. */
 async function goBack(
-  { service, units, say }: Upgrade,
+  { service, units, say }: UpgradeContext,
   linked: Changes,
   { isRestart, isRunning, hasNewSupervisor }: Readonly<Record<'isRestart' | 'isRunning' | 'hasNewSupervisor', boolean>>,
 ): Promise<string> {

@@ -15,7 +15,7 @@ export const stepFlag = '--step';
 /** The app may have changed its Limpet or its configuration file, so that the check never ends. */
 const checkMs = 120_000;
 
-export interface Upgrade {
+export interface UpgradeContext {
   readonly call: Invocation;
   /** With the Node and the Limpet of its unit. */
   readonly service: Service;
@@ -25,12 +25,12 @@ export interface Upgrade {
 
 /** Prints progress, which `--json` leaves out. */
 export const sayOf =
-  ({ flags, screen }: Invocation): Upgrade['say'] =>
+  ({ flags, screen }: Invocation): UpgradeContext['say'] =>
   (line) =>
     void (flags.has('--json') || screen.out(line));
 
 /** Checks the Limpet of `next`, and updates the front. `startsAnew`: it takes no processes over. */
-export async function prepare({ say }: Upgrade, next: Service, startsAnew: boolean): Promise<void> {
+export async function prepare({ say }: UpgradeContext, next: Service, startsAnew: boolean): Promise<void> {
   say(`checking ${next.command} with ${next.node}`);
   if (startsAnew) checkWith(next, ['check', ...startArguments(next)]);
   else checkTakeover(next, 'check');
@@ -40,13 +40,13 @@ export async function prepare({ say }: Upgrade, next: Service, startsAnew: boole
 }
 
 /** The new supervisor replaces the other processes. */
-export async function finish({ call, service }: Upgrade): Promise<ExitCode> {
+export async function finish({ call, service }: UpgradeContext): Promise<ExitCode> {
   call.screen.progress(null);
   const words = ['upgrade', `${stepFlag}=finish`, ...(call.flags.has('--json') ? ['--json'] : [])];
   return await runAsUser({ kind: 'service', service }, words, call.screen);
 }
 
-export function restart(upgrade: Upgrade): ExitCode {
+export function restart(upgrade: UpgradeContext): ExitCode {
   const { service, units, say } = upgrade;
   say(`restarting ${service.name}`);
   const journal = units.start();
@@ -54,7 +54,7 @@ export function restart(upgrade: Upgrade): ExitCode {
   throw serviceError(`${service.name} does not serve. journalctl -u ${service.name} says:\n${journal}`);
 }
 
-export function report({ call, service }: Upgrade, what: string): 0 {
+export function report({ call, service }: UpgradeContext, what: string): 0 {
   const limpet = runAsService(service, ['--version']).output;
   return printResult(call, { service: service.name, limpet }, [`${service.name} ${what} Limpet ${limpet}`]);
 }
