@@ -44,6 +44,7 @@ const groups = {
   storage: [...restOf(sessionLogOptions), 'storeFailureMode', 'connectRedis', 'allMachines'],
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol', 'behindFront'],
+  files: ['static', 'spa', 'immutable'],
   load: ['balancers', 'rebalance', 'compress', 'lane'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],
   clientLimits: restOf(clientLimitOptions),
@@ -279,6 +280,10 @@ ${optionTable(groups.https)}
 First give the proxy's address to \`--trust-proxy\`.
 
 ${optionTable(groups.proxy)}
+
+## Serve static files
+
+${optionTable(groups.files)}
 
 ## Serve more load
 

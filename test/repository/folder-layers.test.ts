@@ -6,7 +6,19 @@ import { readTree, repositoryRoot } from './tree.ts';
 /** From the lowest to the highest. A folder may import only those before it. */
 const foldersByPackage = {
   balancer: [
-    ...['rules', 'limits', 'log', 'connection', 'http', 'affinity', 'state', 'telemetry', 'upstream', 'pools'],
+    ...[
+      'rules',
+      'limits',
+      'log',
+      'connection',
+      'http',
+      'static',
+      'affinity',
+      'state',
+      'telemetry',
+      'upstream',
+      'pools',
+    ],
     ...['compression', 'proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
   ],
   limpet: ['package-files.ts', 'base', 'relay', 'drill', 'service', 'cli', 'library'],

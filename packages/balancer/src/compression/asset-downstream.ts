@@ -100,6 +100,16 @@ export class AssetDownstream implements Downstream, DownstreamListener {
     if (!this.#beginComparison(held)) this.#next.begin(held);
   }
 
+  sendKnown(head: ResponseHead): boolean {
+    const held = this.#next.negotiate(head);
+    this.#asset = held.codings[0] === 'br' && head.fileKey !== null ? this.#assets.borrow(head.fileKey) : null;
+    if (this.#asset === null) return false;
+    this.#comparison = { ...held, asset: this.#asset };
+    this.#seenBytes = this.#asset.plain.length;
+    this.end();
+    return true;
+  }
+
   /** `relay` sees to that. */
   flush(): void {}
 

@@ -34,6 +34,8 @@ export class ResponseHead {
   /** Known length of the body; 0 where the method or status has none; null when it ends by chunks or with the connection. */
   readonly bytes: number | null;
   isUntilClose = false;
+  /** For a file of `--static`: equal keys prove equal bytes. */
+  fileKey: string | null = null;
   /** It had a repeated Content-Length, or one beside Transfer-Encoding. */
   isRepaired = false;
   /** The request id it echoes. */

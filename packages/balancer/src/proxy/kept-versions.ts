@@ -93,8 +93,7 @@ export class KeptVersionRoute {
     return true;
   }
 
-  readHead(head: ResponseHead, member: Member): void {
-    const versionSlot = versionSlotOfMember(member);
+  readHead(head: ResponseHead, versionSlot: number): void {
     if (!head.isFinal) return;
     // That version has seen no session, so its cookie would replace the user's.
     if (this.lookupVersionSlot !== null) head.removeCookies();

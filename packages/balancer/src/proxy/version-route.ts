@@ -54,11 +54,10 @@ export class VersionRoute {
   }
 
   /** `keepsCookie`: the version that was drawn for the user must not be recorded. */
-  setCookies(head: ResponseHead, member: Member, keepsCookie: boolean): void {
+  setCookies(head: ResponseHead, versionSlot: number, keepsCookie: boolean): void {
     const { settings, assignment } = this.#request;
-    this.#kept?.readHead(head, member);
-    if (settings.keepOldMs > 0 || settings.versions.isShared)
-      markPageAhead(this.#request, head, versionSlotOfMember(member));
+    this.#kept?.readHead(head, versionSlot);
+    if (settings.keepOldMs > 0 || settings.versions.isShared) markPageAhead(this.#request, head, versionSlot);
     if (assignment?.setCookie && !keepsCookie) head.addCookies([assignment.setCookie]);
   }
 }

@@ -15,7 +15,7 @@ import { badCommand } from '../base/events.ts';
 export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease' | 'releaseConfig' | 'bare' | 'env'>;
 
 /** Moves a path, or the path in a flag or URL, from the release to `folder`. */
-function inFolder(text: string, release: ReleaseLink | undefined, folder: string | null): string {
+export function inFolder(text: string, release: ReleaseLink | undefined, folder: string | null): string {
   if (release === undefined || folder === null) return text;
   const [, prefix = '', path = ''] = /^(--[\w-]+=)?(.*)$/s.exec(text) ?? [];
   if (path.startsWith('file:///')) return prefix + pathToFileURL(inFolder(fileURLToPath(path), release, folder)).href;

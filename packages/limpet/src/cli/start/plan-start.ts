@@ -10,6 +10,7 @@ import {
   readEnvFiles,
   readErrorPages,
   type Settings,
+  type StaticPlan,
   tlsPairs,
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
@@ -25,6 +26,7 @@ export interface StartRequest {
   readonly app: (AppCommand & Pick<AppOptions, 'releaseConfig' | 'bare'>) | null;
   /** Variables for the app, besides those of this process. */
   readonly env: Readonly<Record<string, string>>;
+  readonly staticPlan?: StaticPlan | undefined;
 }
 
 interface StartContext {
@@ -60,6 +62,7 @@ export async function openPlanner({ settings, app }: StartRequest, start: StartC
           cwd: wanted.app.cwd ?? start.folder,
           preload,
         },
+        staticPlan: wanted.staticPlan,
         balancerEntry,
         dashboard: pathToFileURL(packageFiles.dashboard),
         drillEndpoint: start.drillEndpoint,

@@ -7,6 +7,7 @@ import { reasonOf } from '../../base/files.ts';
 import { removeTestCluster } from '../../run-directory/remove-test-cluster.ts';
 import { runDirectoryAt } from '../../run-directory/run-directory.ts';
 import { ownFile, programOf, readOwnVariables } from '../../settings/releases.ts';
+import { staticPlanOf } from '../../settings/static-plans.ts';
 import type { ClusterContext } from '../context.ts';
 import { ClusterUnderTest, type TestProgress } from './cluster-under-test.ts';
 
@@ -43,6 +44,7 @@ function planTestCluster({ options, run, port, desired }: ClusterContext, versio
     ...options,
     app: { ...programOf(app, version), env: { ...app.env, ...readOwnVariables(version) } },
     tested: { name, nodes, instance: nodesOf(desired.now).length, sitePort: port.number },
+    staticPlan: staticPlanOf(options, version),
     balancerEntry: ownFile(options.balancerEntry, app),
     nodes: 1,
     balancers: 1,

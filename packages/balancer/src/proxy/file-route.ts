@@ -1,0 +1,140 @@
+import { placementRingOf, servingVersionSlot } from '@limpet/core';
+import { classifyRequest } from '../rules/page-requests.ts';
+import { emptyResponse, planResponse, sendFile } from '../static/send-file.ts';
+import { isBelowPrefix, type StaticSite } from '../static/static-site.ts';
+import { decodePath } from '../static/withheld-files.ts';
+import type { MoveContext } from './kept-versions.ts';
+import type { ProxyRequest } from './request.ts';
+import type { FinalResult } from './results.ts';
+import { VersionRoute } from './version-route.ts';
+
+const forOneYear = 'max-age=31536000, immutable';
+
+/** One GET or HEAD in the folders of `--static`. Its methods resolve with null if they have no file, and have sent nothing. */
+export class FileRoute {
+  readonly #context: MoveContext;
+  readonly #request: ProxyRequest;
+  readonly #site: StaticSite;
+  /** The path as the client has written it. */
+  readonly #written: string;
+  /** Null if no file can have this path. */
+  readonly #path: string | null;
+  /** No app or upstream would take the request. */
+  readonly #isAlone: boolean;
+
+  constructor(context: MoveContext, request: ProxyRequest, site: StaticSite, isAlone: boolean) {
+    const target = request.head.path;
+    const queryAt = target.indexOf('?');
+    this.#context = context;
+    this.#request = request;
+    this.#site = site;
+    this.#isAlone = isAlone;
+    this.#written = queryAt === -1 ? target : target.slice(0, queryAt);
+    this.#path = decodePath(this.#written);
+  }
+
+  /** False for most requests of an app, which then wait for no promise. */
+  get mayServe(): boolean {
+    const path = this.#path;
+    if (this.#isAlone || path === null) return this.#isAlone;
+    return this.#hasPages(path) || (!path.endsWith('/') && this.#site.mayHave(path));
+  }
+
+  /** A script that a deploy has removed must get 404, and not the page. */
+  get isSpaRoute(): boolean {
+    const { settings, head } = this.#request;
+    if (!settings.spa || this.#path === null || !head.accept.includes('text/html')) return false;
+    return this.#spaPages.some((page) => this.#site.mayHave(page));
+  }
+
+  async serve(): Promise<FinalResult | null> {
+    const path = this.#path;
+    const result = path === null ? null : await this.#servePath(path);
+    if (result !== null || !this.#isAlone) return result;
+    return (this.isSpaRoute ? await this.serveSpa() : null) ?? (await this.#send('/404.html', 404));
+  }
+
+  /** Sends the `index.html` of the longest prefix that has one. */
+  async serveSpa(): Promise<FinalResult | null> {
+    for (const page of this.#spaPages) {
+      const result = await this.#send(page, 200);
+      if (result !== null) return result;
+    }
+    return null;
+  }
+
+  get #spaPages(): readonly string[] {
+    const folder = `${this.#path}/`;
+    return this.#site.prefixes.filter((one) => isBelowPrefix(folder, one)).map((one) => `${one}/index.html`);
+  }
+
+  /** Elsewhere only exact names count, because an app's index.html is often a template. */
+  #hasPages(path: string): boolean {
+    return this.#isAlone || this.#site.prefixes.some((prefix) => prefix !== '' && isBelowPrefix(`${path}/`, prefix));
+  }
+
+  async #servePath(path: string): Promise<FinalResult | null> {
+    if (path.endsWith('/')) return await this.#send(`${path}index.html`, 200, true);
+    const exact = await this.#send(path, 200, true);
+    if (exact !== null || !this.#hasPages(path)) return exact;
+    const page = await this.#send(`${path}.html`, 200, true);
+    if (page !== null) return page;
+    if ((await this.#site.find(`${path}/index.html`, [this.#versionSlot], this.#context.log)) === null) return null;
+    // Relative links in the folder's page need the slash.
+    const location = `${this.#written}/${this.#request.head.path.slice(this.#written.length)}`;
+    const { head } = emptyResponse(301, ['Location', location, 'Cache-Control', 'no-cache', 'Content-Length', '0']);
+    return { kind: 'buffered', head, body: [] };
+  }
+
+  /** `isOwn`: the file is that of the URL, and does not stand in for a missing one. */
+  async #send(name: string, status: 200 | 404, isOwn = false): Promise<FinalResult | null> {
+    const request = this.#request;
+    const { versions, immutable, hasNodes } = request.settings;
+    const isPage = name.endsWith('.html');
+    const route = isPage && hasNodes && this.#isPageLoad ? new VersionRoute(this.#context, request) : null;
+    if (route !== null && this.#site.mayHave(name)) await route.prepare(true);
+    const versionSlot = this.#versionSlot;
+    // A page that is open in a browser may need a script that only its own version has.
+    const others = this.#site.isSplit && !isPage ? versions.assetVersionSlots : [];
+    const isImmutable = isOwn && immutable.some((prefix) => prefix === '/' || isBelowPrefix(name, prefix));
+    const caching = isImmutable ? forOneYear : this.#site.isSplit ? 'private, no-cache' : 'no-cache';
+    // A build may replace the file between its lookup and its first read.
+    for (let tries = 0; tries < 3; tries++) {
+      const file = await this.#site.find(name, [...new Set([versionSlot, ...others])], this.#context.log);
+      if (file === null) return null;
+      const { head, span } = planResponse(request.head, file, status, caching);
+      // The page's later requests must reach the same version, as they do after a page of the app.
+      route?.setCookies(head, versionSlot, this.#ignoresDraw);
+      if (span === null) return { kind: 'buffered', head, body: [] };
+      const kind = await sendFile(request.down, file, head, span);
+      if (kind !== 'changed') return { kind };
+    }
+    return { kind: 'page', code: 'LIMPET_NOT_EXECUTED', outcome: 'not-executed', retryAfter: 1 };
+  }
+
+  get #isPageLoad(): boolean {
+    return classifyRequest(this.#request.affinityRequest) === 'page-load';
+  }
+
+  /**
+   * Whether the request's version was drawn at random, and does not count. Only the page of a new visitor follows the draw. A visitor with
+   * cookies may belong to a node, and the scripts of one page must not come from several versions.
+   */
+  get #ignoresDraw(): boolean {
+    const { assignment, head } = this.#request;
+    if (assignment?.isDrawn !== true || assignment.setCookie === null) return false;
+    return !this.#isPageLoad || head.cookie !== undefined || assignment.mayReplace === true;
+  }
+
+  /** The version of the app that this user sees. */
+  get #versionSlot(): number {
+    const { session, assignment, settings } = this.#request;
+    const { view } = this.#context.cluster;
+    const usual = settings.versions.usualVersionSlot;
+    if (view === null || !settings.hasNodes) return usual;
+    const ring = placementRingOf(view);
+    const assigned = this.#ignoresDraw ? undefined : assignment?.versionSlot;
+    const own = session === null ? assigned : servingVersionSlot(ring, session);
+    return [own, ring.rules.main].find((one) => one !== undefined && this.#site.hasVersion(one)) ?? usual;
+  }
+}

@@ -1,0 +1,174 @@
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { readFileSync, renameSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import * as fc from 'fast-check';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { SiteFolder } from '../../testing/site-folder.ts';
+import { decodePath } from './withheld-files.ts';
+
+let site: SiteFolder;
+beforeEach(() => {
+  site = new SiteFolder().put({ 'public/404.html': 'lost', 'public/docs/open.txt': 'open' });
+});
+afterEach(() => site.close());
+
+const pieces = [
+  ...['/', '/', '/', '/..', '/..', '/../', '.', '..', '%2e', '%2E%2e', '%2f', '%5c', '\\', '%00', '%25', '%252e', '%'],
+  ...['%c0%ae', '%c0%af', '%ef%bc%8f', '%e2%80%ae', ';', '?', '%20', '%0a', '-old', '/.well-known', '.html'],
+  ...['/docs', '/docs', '/files', '/private', '/public', '/out', '/secret.txt', '/secret', '/open.txt', '/.env'],
+];
+const plainPaths = fc.array(fc.constantFrom(...pieces), { maxLength: 7 }).map((parts) => `/${parts.join('')}`);
+const spelled = (...spellings: readonly string[]) => fc.constantFrom(...spellings);
+const [slash, dots] = [
+  spelled('/', '/', '/', '%2f', '%5c', '//'),
+  spelled('..', '..', '%2e%2e', '.%2E', '%252e%252e', '.'),
+];
+/** These aim at a file that exists, so most of them would find it if a check were missing. */
+const escapes = fc
+  .tuple(
+    spelled('', '/docs', '/files', '/.well-known'),
+    fc.array(fc.tuple(slash, dots), { minLength: 1, maxLength: 2 }),
+    slash,
+    spelled('private/secret.txt', 'private/secret', 'private/', 'public-old/secret.txt', 'secret.txt'),
+  )
+  .map((parts) => parts.flat(2).join(''));
+const paths = fc.oneof(plainPaths, escapes);
+
+test('no decoded path leaves the folder to which it is appended', async () => {
+  const staysInside = (written: string): void => {
+    const path = decodePath(written);
+    if (path !== null) expect(resolve(`/srv/public${path}`)).toBe(`/srv/public${path}`.replace(/\/$/, ''));
+  };
+  await fc.assert(fc.property(fc.oneof(paths, fc.string()), staysInside), { numRuns: 5_000 });
+});
+
+test('no generated path gets a file from outside the folders', async () => {
+  site.put({
+    ...Object.fromEntries(
+      ['secret.txt', 'private/secret.txt', 'private/secret.html', 'private/index.html', 'public-old/secret.txt']
+        .concat(['public/.env', 'public/.well-known/.env', 'files-old/secret.txt'])
+        .map((name) => [name, 'SECRET']),
+    ),
+    'files/open.txt': 'open',
+    'public/out': { link: '../private' },
+    'public/secret.txt': { link: '../secret.txt' },
+  });
+  const folders = [
+    { prefix: '/files', folder: site.at('files') },
+    { prefix: '', folder: site.at('public') },
+  ];
+  await site.serve({ folders });
+  expect([await site.show('/docs/open.txt'), await site.show('/files/open.txt')]).toEqual(['200 open', '200 open']);
+  const isSafe = async (path: string): Promise<void> => {
+    expect(await site.show(path)).toMatch(/^(?:200 open$|404 lost$|400 )/);
+  };
+  await fc.assert(fc.property(paths, isSafe), { numRuns: 600, examples: [['/out/'], ['/files-old/secret.txt']] });
+  // Only files inside the folders are even looked at.
+  expect(site.warnings.filter((line) => !/\/(?:public|files)\//.test(line) || line.includes('/../'))).toEqual([]);
+});
+
+test('withholds private files, and logs the reason for each', async () => {
+  const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
+  const database = new DatabaseSync(site.at('public/data'));
+  database.exec('pragma journal_mode = wal; create table users (name)');
+  const files = {
+    '.git/config': ['', 'dot'],
+    'index.PHP': ['', 'program'],
+    'dump.sql.gz': ['', 'database'],
+    'db.json': ['', 'database'],
+    'site.key': ['', 'keys'],
+    'about.html~': ['', 'backup'],
+    'limpet.config.yaml': ['', 'configuration'],
+    'package-lock.json': ['', 'package'],
+    'node_modules/a/index.js': ['', 'package'],
+    'copy.bin': [readFileSync(site.at('public/data')), 'SQLite'],
+    'log.bin': [readFileSync(site.at('public/data-wal')), 'SQLite'],
+    id_ed25519: [key, 'private key'],
+    'account.json': [JSON.stringify({ private_key: key }), 'private key'],
+    'outside.txt': [{ link: '../notes.txt' }, 'symlink'],
+    'inside.txt': [{ link: '.git/config' }, 'dot'],
+    'run/token': ['', 'the run directory'],
+    'token.txt': [{ link: 'run/token' }, 'the run directory'],
+  } as const;
+  database.close();
+  site.put({ 'notes.txt': '' });
+  for (const [name, [content]] of Object.entries(files)) site.put({ [join('public', name)]: content });
+  await site.serve({ withheld: [{ path: site.at('public/run'), why: 'it belongs to the run directory' }] });
+  for (const [name, [, why]] of Object.entries(files)) {
+    expect(await site.show(join('/', name)), name).toBe('404 lost');
+    expect(site.warnings.pop(), name).toMatch(
+      new RegExp(`withheld a file: .*${why}.* ${join(site.at('public'), name)}$`),
+    );
+  }
+  expect(await site.show('/.missing')).toBe('404 lost');
+  expect(site.warnings).toEqual([]);
+});
+
+test('serves the files that only resemble private ones', async () => {
+  const files = {
+    '.well-known/security.txt': 'contact',
+    'assets/node_modules/icons.ttf': 'font',
+    'keys.html': '<pre>-----BEGIN PRIVATE KEY-----\n…',
+    'feed.json': '{}',
+    'sql.js': '',
+    'main.db.js': '',
+  };
+  for (const [name, content] of Object.entries(files)) site.put({ [`.output/public/${name}`]: content });
+  await site.serve({ folders: [{ prefix: '', folder: site.at('.output/public') }] });
+  for (const name of Object.keys(files)) expect((await site.get(`/${name}`)).status, name).toBe(200);
+});
+
+test('logs a withheld file only a few times', async () => {
+  await site.put({ 'public/.env': '' }).serve();
+  for (let count = 0; count < 30; count++) await site.get('/.env');
+  expect(site.warnings).toHaveLength(10);
+});
+
+test('lists no folder, and does not wait for a pipe', async () => {
+  execFileSync('mkfifo', [site.at('public/pipe')]);
+  await site.serve();
+  for (const path of ['/', '/docs', '/docs/', '/pipe']) expect(await site.show(path)).toBe('404 lost');
+});
+
+test('stops serving a folder that is moved out and replaced with a symlink', async () => {
+  await site.serve();
+  expect(await site.show('/docs/open.txt')).toBe('200 open');
+  renameSync(site.at('public/docs'), site.at('docs'));
+  site.put({ 'public/docs': { link: '../docs' } });
+  await vi.waitFor(async () => expect(await site.show('/docs/open.txt')).toBe('404 lost'), { timeout: 10_000 });
+});
+
+test('sandboxes what may be an upload, by whichever path it is reached', async () => {
+  const names = ['a.html', 'a.xhtml', 'a.xml', 'a.svg', 'a.xsl', 'a.mml', 'index.html'];
+  site.put({
+    ...Object.fromEntries(names.map((name) => [`shared/media/${name}`, '<a/>'])),
+    'shared/media/a.pdf': '',
+    'public/Uploads/a.html': '',
+    'public/media': { link: '../shared/media' },
+    'public/cv.html': { link: 'media/a.html' },
+    'public/page.html': '',
+    'public/logo.svg': '',
+  });
+  const folders = [
+    { prefix: '/m', folder: site.at('shared/media') },
+    { prefix: '', folder: site.at('public') },
+  ];
+  await site.serve({ folders, sandboxed: [site.at('public/media')] });
+  const policyOf = (path: string) => site.header(path, 'content-security-policy');
+  for (const path of [
+    ...names.map((name) => `/m/${name}`),
+    '/m/',
+    '/m/a',
+    '/media/a.html',
+    '/cv.html',
+    '/Uploads/a.html',
+  ])
+    expect(await policyOf(path), path).toBe('sandbox');
+  expect(await Promise.all(['/m/a.pdf', '/page.html', '/logo.svg'].map(policyOf))).toEqual([
+    undefined,
+    undefined,
+    "script-src 'none'",
+  ]);
+});

@@ -1,0 +1,51 @@
+// The rules for what `--static` never serves. Each returns the reason for the log, or null if the file may be served.
+
+/** A segment that is empty, `.` or `..`, or a character that some systems take for a separator or for the end. */
+const unsafePath = /\/\/|\/\.\.?(?:\/|$)|[\0\\]/;
+
+/** The decoded path of a URL. Null unless it stays inside any folder to which it is appended. */
+export function decodePath(written: string): string | null {
+  // A proxy in front does not take an encoded slash for a separator, so its rules would not apply.
+  if (!written.startsWith('/') || /%2f/i.test(written)) return null;
+  try {
+    const path = decodeURIComponent(written);
+    return unsafePath.test(path) ? null : path;
+  } catch {
+    return null;
+  }
+}
+
+/** The endings count also if the file is compressed, or a numbered or dated copy. */
+const endingIn = (endings: string): RegExp =>
+  new RegExp(`\\.(?:${endings})(?:-wal|-shm|-journal)?(?:\\.(?:gz|bz2|xz|zst|br|zip|[\\d_-]+))*$`, 'i');
+
+const privateNames: readonly (readonly [RegExp, string])[] = [
+  [/\/\.(?!well-known\/)/, 'a name in its path begins with a dot'],
+  [endingIn('php\\d?|phtml|phar|pyc?|rb'), 'its name is that of a program for a server'],
+  [endingIn('sql|dump|db3?|sqlite3?|[lmr]db|nedb|duckdb|realm|aof'), 'its name is that of a database'],
+  [/\/(?:[^/]*[._-])?(?:db|database)\.(?:json|ya?ml)$/i, 'its name is that of a database'],
+  [endingIn('env|key|pem|p8|p12|pfx|jks|keystore|ppk|kdbx'), 'its name is that of a file with keys'],
+  [/(?:\.(?:bak|old|orig|save|swp)|~|\/#[^/]*#)$/i, 'its name is that of a backup copy'],
+  [/\/limpet\.config\.[^/]*$/i, 'it belongs to the configuration'],
+  [
+    // Some builds put public files into a node_modules further down.
+    /^\/node_modules\/|\/(?:(?:package(?:-lock)?|npm-shrinkwrap)\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?)$/i,
+    'it is a package file',
+  ],
+];
+
+/** `path` is the part below the folder, and begins with a slash. */
+export const explainPrivateName = (path: string): string | null =>
+  privateNames.find(([pattern]) => pattern.test(path))?.[1] ?? null;
+
+/** SQLite's main file, its write-ahead log and its journal. */
+const sqliteStart = /^(?:SQLite format 3\0|7\x7f\cF[\x82\x83]|\xd9\xd5\cE\xf9 \xa1c\xd7)/;
+/** The line break may be escaped, as in the JSON of a service account. */
+const privateKey = /-----BEGIN [A-Z\d ]*PRIVATE KEY(?: BLOCK)?-----(?:[\r\n]|\\[rn])|^PuTTY-User-Key-File-/;
+
+/** `start` has the first bytes of the file, one in each character. */
+export function explainPrivateContent(start: string, type: string): string | null {
+  if (sqliteStart.test(start)) return 'it is an SQLite database';
+  // A manual may show a key, and a script may parse one.
+  return !/^text\/(?:html|javascript)/.test(type) && privateKey.test(start) ? 'it contains a private key' : null;
+}

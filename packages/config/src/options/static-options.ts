@@ -1,0 +1,73 @@
+import { resolve } from 'node:path';
+import { list, toggle } from '../parsing/option-readers.ts';
+import type { OptionTable } from '../parsing/reader.ts';
+
+export interface StaticFolder {
+  /** The start of the URL's path, decoded and without a final slash. Empty for the whole site. */
+  readonly prefix: string;
+  readonly folder: string;
+}
+
+/** The files of one version of a site. All paths are absolute, and may lead through symlinks. */
+export interface StaticPlan {
+  /** The longest prefix comes first. */
+  readonly folders: readonly StaticFolder[];
+  /** Files and folders that are never served. `why` is the reason for the log. */
+  readonly withheld: readonly { readonly path: string; readonly why: string }[];
+  /** Files and folders that the app can write. They may have uploads, which must not run scripts as the site. */
+  readonly sandboxed: readonly string[];
+}
+
+/** Splits a value of `--static`. */
+export function parseStaticFolder(text: string): StaticFolder {
+  const [, prefix = '', folder = text] = /^(\/[^=]*)=(.*)$/s.exec(text) ?? [];
+  return { prefix: prefix === '/' ? '' : prefix, folder };
+}
+
+/** Undefined unless a path that is served can begin with the text. */
+function readPrefix(text: string): string | undefined {
+  const prefix = text.replace(/\/$/, '');
+  return /^(?:\/(?:\.well-known|[^./][^/]*))*$/.test(prefix) && !/[?#%*\\\p{Cc}]/u.test(prefix) ? prefix : undefined;
+}
+
+function readFolder(text: string, base: string): string | undefined {
+  const written = parseStaticFolder(text);
+  const prefix = readPrefix(written.prefix);
+  if (prefix === undefined || written.folder === '' || text.includes('\0')) return undefined;
+  const folder = resolve(base, written.folder);
+  return prefix === '' && !folder.includes('=') ? folder : `${prefix || '/'}=${folder}`;
+}
+
+export const staticOptions = {
+  static: {
+    reader: list(
+      '<folder>',
+      'folders such as public, or /uploads=data/uploads for the paths below /uploads',
+      readFolder,
+    ),
+    byDefault: '',
+    takes: 'now',
+    means:
+      'Folder whose files Limpet serves itself, or /prefix=folder for the paths below a prefix. You can pass the flag several times. Without an app, the folders are the whole site.',
+    effect: "Everybody can read these files, because their requests never reach the app or the app's sign-in.",
+  },
+  spa: {
+    reader: toggle,
+    byDefault: 'false',
+    takes: 'now',
+    means:
+      'Serves the index.html of --static to a browser that asks for an unknown page, as a single-page app needs. Beside an app, index.html replaces the 404 of the app.',
+    effect: 'A missing script or image still gets 404.',
+  },
+  immutable: {
+    reader: list('<prefix>', 'paths such as /assets, without wildcards', (text) =>
+      text.startsWith('/') ? readPrefix(text)?.replace(/^$/, '/') : undefined,
+    ),
+    byDefault: '',
+    takes: 'now',
+    means:
+      'Path below which browsers may keep the files of --static for a year, such as /assets. You can pass the flag several times.',
+    effect:
+      'Use it only where each build gives changed files new names. Browsers revalidate all other files before each use.',
+  },
+} satisfies OptionTable;

@@ -1,0 +1,91 @@
+import { accessSync, constants, statSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { parseStaticFolder, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
+import { attempt } from '@limpet/core';
+import type { AppCommand } from '../../base/app/app-command.ts';
+import { foldersFrom } from '../../base/app/app-file.ts';
+import { logicalFolder } from '../../base/app/release-link.ts';
+import { isInside } from '../../service/app-files.ts';
+import { realOf } from '../../service/changes.ts';
+import { findWritablePaths } from '../../service/push/writable-paths.ts';
+
+type Shell = Parameters<typeof logicalFolder>[0];
+
+interface StaticRequest {
+  readonly settings: Settings;
+  readonly app: AppCommand | null;
+  readonly configFile: string | null;
+}
+
+interface PrivatePath {
+  readonly path: string;
+  readonly what: string;
+}
+
+/** Undefined without `--static`. Throws LIMPET_OPTIONS if a folder is missing, or would expose the app. */
+export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | undefined {
+  const { settings, app } = request;
+  if (settings.static.length === 0) return undefined;
+  const folders = settings.static.map(parseStaticFolder);
+  const privatePaths = listPrivatePaths(request, app?.cwd ?? shell.folder);
+  refuseProblems(folders.flatMap(({ folder }) => findProblem(folder, app === null ? [] : privatePaths) ?? []));
+  // Without an app, moving a symlink such as `current` is the deploy. So the paths have to lead through that symlink.
+  const named = (path: string): string =>
+    app === null && isInside(path, shell.folder) ? join(logicalFolder(shell), path.slice(shell.folder.length)) : path;
+  const served = folders.map(({ prefix, folder }) => ({ prefix, folder: named(folder) }));
+  const paths = served.map(({ folder }) => folder);
+  return {
+    folders: served.toSorted((one, other) => other.prefix.length - one.prefix.length),
+    withheld: privatePaths
+      .filter(({ what }) => what !== workingDirectory)
+      .map(({ path, what }) => ({ path: named(path), why: `it belongs to ${what}` })),
+    sandboxed: [
+      ...[...paths, app?.release?.link ?? []].flat().flatMap(findSharedFolder),
+      ...findWritablePaths(shell.environment.LIMPET_SERVICE_NAME, paths, app !== null),
+    ],
+  };
+}
+
+const workingDirectory = "the app's working directory";
+
+function listPrivatePaths({ settings, app, configFile }: StaticRequest, cwd: string): readonly PrivatePath[] {
+  const { runDir, sessionLog, envFile, secretFile, tlsKey, store, nodeArgs } = settings;
+  const line = [...nodeArgs, ...(app?.nodeArgs ?? []), app?.command ?? ''].join(' ');
+  const named = (pattern: RegExp): readonly string[] =>
+    Array.from(line.matchAll(pattern), ([, path = '']) => resolve(cwd, path)).filter((path) => realOf(path) !== null);
+  const kinds = {
+    "the app's source": [
+      // The file of a command is only the folder in which the command runs.
+      ...(app?.command === undefined ? [app?.file] : named(/([^\s'"=]+\.[cm]?[jt]s)(?![^\s'"])/g)),
+      typeof store === 'object' && store.place.kind === 'module' ? store.place.file : null,
+    ],
+    [workingDirectory]: [app && cwd],
+    'an env file': [...envFile, ...named(/--env-file(?:-if-exists)?[= ]['"]?([^\s'"]+)/g)],
+    'a key': [secretFile, ...tlsKey],
+    'the configuration': [configFile],
+    'the run directory': [runDir, sessionLog],
+  };
+  return Object.entries(kinds).flatMap(([what, paths]) => paths.flatMap((path) => (path ? { path, what } : [])));
+}
+
+function findProblem(folder: string, privatePaths: readonly PrivatePath[]): string | null {
+  const root = realOf(folder);
+  if (root === null || !statSync(root).isDirectory()) return `--static names ${folder}, but there is no such folder`;
+  if (!attempt(() => accessSync(root, constants.X_OK) ?? true, false))
+    return `--static names ${folder}, but Limpet's user may not open that folder`;
+  // A symlink in the folder shows that its target belongs there, although the target is not served.
+  const placesOf = (path: string): readonly string[] => [
+    realOf(path) ?? path,
+    join(realOf(dirname(path)) ?? dirname(path), basename(path)),
+  ];
+  const exposed = privatePaths.find(({ path }) => root === '/' || placesOf(path).some((one) => isInside(one, root)));
+  return exposed === undefined
+    ? null
+    : `--static ${folder} contains ${exposed.what}, ${exposed.path}: move the public files to a folder of their own, such as public`;
+}
+
+/** Releases behind a symlink `current` keep their data in `shared` beside it. */
+const findSharedFolder = (path: string): readonly string[] =>
+  foldersFrom(path)
+    .filter((folder) => basename(folder) === 'current')
+    .map((link) => join(dirname(link), 'shared'));
