@@ -7,6 +7,7 @@ import { benchAfterKill } from './after-kill.mjs';
 import { benchCrowd } from './crowds/crowd.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
+import { benchStaticFiles } from './site/static-files.mjs';
 import { benchAsIs } from './stacks/as-is.mjs';
 import { benchBodies } from './stacks/bodies.mjs';
 import { benchCarts } from './stacks/carts.mjs';
@@ -21,6 +22,7 @@ const parts = {
   write: benchWrite,
   'as-is': benchAsIs,
   bodies: benchBodies,
+  static: benchStaticFiles,
   // These two import the helpers of the tests, which are TypeScript.
   upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),
   survival: async () => (await tsImport('./survival/survival.mjs', import.meta.url)).benchSurvival(),
