@@ -149,7 +149,9 @@ describe('the data and the secrets of a service', () => {
     expect([await app.put('/uploads/a'), await app.put('/rows/a')]).toEqual(['saved', 'saved']);
     expect(await readableBy('nobody')).toBe(files.join('\n'));
 
-    const output = await app.run(`npm install /srv/shop/${tarballName}\nnpx limpet service install`);
+    const upgraded = await app.run(`npm install /srv/shop/${tarballName}\nnpx limpet upgrade`);
+    expect(upgraded.replace(/\s+/g, ' ')).toContain('all users can read /var/lib/diary. To close');
+    const output = await app.run('npx limpet service install');
     expect(/closed to other users: (.*)/.exec(output)?.[1]?.split(', ').sort()).toEqual([
       '.env',
       '.env.committed',

@@ -30,6 +30,14 @@ const isPublic = (path: string): boolean =>
 /** Whether every user can read the service's own folder, as under the unit of 4.0.0. */
 export const hasPublicState = (name: string): boolean => isPublic(realOf(stateFolderOf(name)) ?? '');
 
+/** Only an install closes a service, because an upgrade does not rewrite the unit. */
+export const warnOfPublicState = (name: string): readonly string[] =>
+  hasPublicState(name)
+    ? [
+        `warning: all users can read ${stateFolderOf(name)}. To close the data of ${name}, run: limpet service install --service ${name}`,
+      ]
+    : [];
+
 /** The real folders of the services that lie below `folder`, as the members of a workspace do. Their files are not this service's. */
 export const findInnerServices = (folder: string): readonly string[] =>
   readServices()
@@ -94,10 +102,8 @@ export class ClosedFiles {
       const list = closedListOf(this.#state);
       if (this.#byInstall.size > 0 || statOf(list) !== undefined) changes.write(list, `${JSON.stringify(modes)}\n`);
     });
-    for (const { name } of readServices().filter((one) => one.name !== this.#plan.name && hasPublicState(one.name)))
-      changes.say(
-        `warning: all users can read ${stateFolderOf(name)}. To close the data of ${name}, run: limpet service install --service ${name}`,
-      );
+    for (const { name } of readServices())
+      if (name !== this.#plan.name) for (const line of warnOfPublicState(name)) changes.say(line);
   }
 
   /** systemd sets the mode of this folder at each start, so the unit decides. The owner may have changed it. */

@@ -1,5 +1,6 @@
 import { refuseProblems } from '@limpet/config';
 import { type ExitCode, findRunDir, type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
+import { warnOfPublicState } from '../close-files.ts';
 import { findClusterTarget } from '../find-target.ts';
 import { lockServices } from '../front/services-lock.ts';
 import { listDamagedRecords, readServices, type Service, serviceNamed, userOf } from '../installed-services.ts';
@@ -47,6 +48,7 @@ async function upgradeAndAdvise(service: Service, call: Invocation): Promise<Exi
   if (code !== 0) return code;
   for (const line of await findUpgradeWarnings(service.runDir, adviseInstall, findAccount(userOf(service))))
     sayOf(call)(line);
+  for (const line of warnOfPublicState(service.name)) sayOf(call)(line);
   return 0;
 }
 
