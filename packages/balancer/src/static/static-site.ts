@@ -158,7 +158,7 @@ export class StaticSite {
     const realPath = realpathSync.native(place);
     const stats = statSync(realPath);
     if (!stats.isFile()) return null;
-    const [root] = [ownRoot, ...plan.folders.map((one) => realOf(one.folder))]
+    const [root] = [ownRoot, ...plan.folders.map((one) => realOf(one.folder)), ...listSharedParts(plan, ownRoot)]
       .filter((one) => isInside(realPath, one))
       .sort((one, other) => other.length - one.length);
     if (root === undefined) return leavesFolders;
@@ -178,6 +178,18 @@ export class StaticSite {
   #typeOf(path: string): string {
     return this.#types.contentType(extname(path)) || 'application/octet-stream';
   }
+}
+
+/**
+ * A release's `public/uploads` is a symlink to `shared/public/uploads`. So `shared/public` is a part of the folder `public`, and has only
+ * what was moved out of it.
+ */
+function listSharedParts({ sandboxed }: StaticPlan, root: string): readonly string[] {
+  const names = root.split('/').slice(1);
+  const endings = names.map((_, at) => names.slice(at).join('/'));
+  return sandboxed
+    .filter((path) => path.endsWith('/shared'))
+    .flatMap((path) => endings.map((ending) => `${realOf(path)}/${ending}`));
 }
 
 const isForbidden = (error: unknown): boolean =>

@@ -140,6 +140,18 @@ test('stops serving a folder that is moved out and replaced with a symlink', asy
   await vi.waitFor(async () => expect(await site.show('/docs/open.txt')).toBe('404 lost'), { timeout: 10_000 });
 });
 
+test('follows a symlink to the same folder in shared, and to nothing else there', async () => {
+  site.put({
+    'shared/public/avatars/a.html': 'avatar',
+    'shared/notes.txt': 'SECRET',
+    'public/avatars': { link: '../shared/public/avatars' },
+    'public/notes.txt': { link: '../shared/notes.txt' },
+  });
+  await site.serve({ sandboxed: [site.at('shared')] });
+  expect([await site.show('/avatars/a.html'), await site.show('/notes.txt')]).toEqual(['200 avatar', '404 lost']);
+  expect(await site.header('/avatars/a.html', 'content-security-policy')).toBe('sandbox');
+});
+
 test('sandboxes what may be an upload, by whichever path it is reached', async () => {
   const names = ['a.html', 'a.xhtml', 'a.xml', 'a.svg', 'a.xsl', 'a.mml', 'index.html'];
   site.put({
