@@ -16,6 +16,8 @@ export interface StaticPlan {
   readonly withheld: readonly { readonly path: string; readonly why: string }[];
   /** Files and folders that the app can write. They may have uploads, which must not run scripts as the site. */
   readonly sandboxed: readonly string[];
+  /** Without an app: the working directory, in which `limpet run` runs a command. */
+  readonly cwd?: string;
 }
 
 /** Splits a value of `--static`. */

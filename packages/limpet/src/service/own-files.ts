@@ -23,6 +23,7 @@ import { type Changes, realOf, statOf } from './changes.ts';
 import { ClosedFiles, findInnerServices } from './close-files.ts';
 import { findSharedNextOutput, unshareNextOutput } from './install/next-builds.ts';
 import {
+  hasApp,
   recordFileOf,
   repositoryOf,
   type Service,
@@ -169,13 +170,12 @@ export class OwnFiles {
   #chooseForReleases(writable: readonly string[], cloned: readonly string[], pushed: readonly string[]): void {
     const { state, folder, releases, current } = this.#places;
     const tracked = pushed.length > 0 ? pushed : cloned;
-    const search = (place: string, known: readonly string[]) =>
-      findOwnFiles(
-        place,
-        [...pushed, ...known],
-        (path) => known.length > 0 || ignoresContent(place, path),
-        (path) => ignoresContent(place, path),
-      );
+    const search = (place: string, known: readonly string[]) => {
+      const isIgnored = (path: string): boolean => ignoresContent(place, path);
+      const own = findOwnFiles(place, [...pushed, ...known], (path) => known.length > 0 || isIgnored(path), isIgnored);
+      // Without an app, nothing writes data. A folder such as uploads is then a part of the site.
+      return hasApp(this.#plan.start) ? own : { ...own, data: [] };
+    };
     // Once there is a list, the operator has been told of what the older releases have, and may have left it on purpose.
     const searched = releases.filter((release) => release === current || statOf(sharedListOf(state)) === undefined);
     // The app can change the repository, so what that lacks proves nothing about the app's folder.
@@ -428,7 +428,7 @@ export class OwnFiles {
       const closed = findOwnFiles(this.#folder, []).data.filter(
         (path) => !canWrite(account, join(this.#folder, path)) && !this.#data.includes(path),
       );
-      if (closed.length > 0)
+      if (closed.length > 0 && hasApp(this.#plan.start))
         this.#changes.warnOfAccess(
           `${listed(closed)} ${closed.length === 1 ? 'is' : 'are'} read-only for the app. If it writes there, run: ${formatInstall(name, '--writable', closed)}`,
         );

@@ -275,7 +275,7 @@ export const openReport = (report: DeathReport): DeathReport => ({
 export const unknownNode = (node: string, known: readonly { readonly id: string }[]): LimpetError =>
   new LimpetError('LIMPET_UNKNOWN_NODE', {
     node,
-    nodes: known.map(({ id }) => id).join(', ') || 'none, this cluster runs no app, its upstreams are external',
+    nodes: known.map(({ id }) => id).join(', ') || 'none, this cluster runs no app, and serves only upstreams or files',
   });
 
 export const badCommand = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });

@@ -59,5 +59,6 @@ test("without an app, takes the project's root through its symlink, and withhold
       { path: join(site, 'current/run'), why: 'it belongs to the run directory' },
     ],
     sandboxed: [join(site, 'shared')],
+    cwd: join(site, 'current'),
   });
 });

@@ -39,6 +39,7 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
     withheld: privatePaths
       .filter(({ what }) => what !== workingDirectory)
       .map(({ path, what }) => ({ path: named(path), why: `it belongs to ${what}` })),
+    ...(app === null && { cwd: named(shell.folder) }),
     sandboxed: [
       ...[...paths, app?.release?.link ?? []].flat().flatMap(findSharedFolder),
       ...findWritablePaths(shell.environment.LIMPET_SERVICE_NAME, paths, app !== null),

@@ -1,7 +1,7 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Changes, readPresent, realOf } from '../changes.ts';
-import { workingFolderOf } from '../installed-services.ts';
+import { type Service, workingFolderOf } from '../installed-services.ts';
 import { type Account, findAccount, serviceError } from '../machine.ts';
 import type { ServicePlan } from '../service-files.ts';
 import { askLimpet } from './ask-limpet.ts';
@@ -16,9 +16,10 @@ export interface Served {
 }
 
 /** Returns when the service serves. It is started if it does not run on the plan's Node, or if it `hasChanged`. */
-export function startService({ plan, units, say }: InstallContext, account: Account, hasChanged: boolean): Served {
+export function startService(install: InstallContext, account: Account, hasChanged: boolean): Served {
+  const { plan, units, say } = install;
   const isUpToDate = units.isActive && units.runningNode === realpathSync(plan.node);
-  if (hasChanged || !isUpToDate) {
+  if (hasChanged || !isUpToDate || hasNewSandbox(install)) {
     say(
       `waiting until ${plan.name} serves: journalctl -fu ${plan.name} shows its output, and Ctrl-C undoes the install`,
     );
@@ -29,6 +30,12 @@ export function startService({ plan, units, say }: InstallContext, account: Acco
   const file: string | null = askLimpet(plan, account, ['status', '--json']).appFile ?? null;
   // The user's home may have changed.
   return { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node };
+}
+
+/** The service learns at its start which files of `--static` the app can write. */
+function hasNewSandbox({ plan, installed, settings }: InstallContext): boolean {
+  const pathsOf = (service?: Service): string => JSON.stringify([service?.writable, service?.shared]);
+  return settings.static.length > 0 && pathsOf(plan) !== pathsOf(installed);
 }
 
 /** A unit that was changed by hand, or a setting from `systemctl edit`, may start something else. */

@@ -1,15 +1,13 @@
-import { planPools, type Settings } from '@limpet/config';
+import { parseStaticFolder, planPools, type Settings } from '@limpet/config';
 import { resolveApp } from '../../base/app/app-command.ts';
 import { type Invocation, usageError } from '../../base/line/command.ts';
-import type { Service } from '../installed-services.ts';
+import { isInside } from '../app-files.ts';
+import { hasApp, type Service } from '../installed-services.ts';
 import type { Place } from './choose-place.ts';
 import type { ServiceConfig, ServiceConfigs } from './read-config.ts';
 
 /** The words of `limpet start` that name the app. */
 export type AppWords = Pick<Service['start'], 'words' | 'rest' | 'isAppInRelease'>;
-
-const hasApp = ({ words, rest, isAppInRelease }: AppWords): boolean =>
-  isAppInRelease === true || words.length + rest.length > 0;
 
 export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceConfigs): AppWords {
   const words = typed.words.length === 0 && served.app !== undefined ? [served.app] : typed.words;
@@ -18,9 +16,9 @@ export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceC
   if (isRepeated && (isAppInReleases || typed.isAppInRelease))
     return { words: [], rest: typed.rest, isAppInRelease: true };
   const app = { words, rest: typed.rest };
-  if (!hasApp(app) && planPools(served.settings).length === 0)
+  if (!hasApp(app) && planPools(served.settings).length + served.settings.static.length === 0)
     throw usageError(
-      "limpet service install needs a file: run it in the app's folder, as limpet service install app.js. To change an installed service from here, name it with --service",
+      "limpet service install needs a file: run it in the app's folder, as limpet service install app.js, or with --static public for a site of files. To change an installed service from here, name it with --service",
     );
   return app;
 }
@@ -29,8 +27,20 @@ export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceC
 export const appInFolder = (app: AppWords, config: ServiceConfig): AppWords =>
   app.isAppInRelease ? { words: config.app === undefined ? [] : [config.app], rest: [] } : app;
 
-export function assertFitsReleases(call: Invocation, { hasReleases }: Place, app: AppWords, settings: Settings): void {
-  if (hasReleases && !hasApp(app)) throw usageError('--git needs an app: name its file or its command');
+const testNeedsApp = '--test needs an app. To check the files of a push, run the check in --build';
+
+export function assertFitsReleases(
+  call: Invocation,
+  { folder, hasReleases }: Place,
+  app: AppWords,
+  settings: Settings,
+): void {
+  if (hasReleases && !hasApp(app) && settings.static.length === 0)
+    throw usageError('--git needs an app or files: name its file, its command, or a folder with --static');
+  const served = (call.flags.get('--static') ?? []).flatMap((value) => value.split(',')).map(parseStaticFolder);
+  if (hasReleases && served.some((one) => isInside(one.folder, folder)))
+    throw usageError('with --git, each release has its own folder: name the folder of --static relative to this one');
+  if (!hasApp(app) && call.flags.has('--test')) throw usageError(testNeedsApp);
   if (hasReleases && !settings.asIs && app.words.some((word) => word.startsWith('/')))
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
   if (!hasReleases && call.flags.has('--shared'))

@@ -27,7 +27,8 @@ export function findInstalled(call: Invocation, services: readonly InstalledServ
   if (namesApp(call)) return services.find(({ folder }) => folder === logicalFolder(call));
   if (isInOtherApp(services, call.folder)) return undefined;
   const local = findServiceAt(services, call.folder);
-  return local ?? (existsSync(join(call.folder, 'package.json')) ? undefined : onlyService(services));
+  const isProject = call.flags.has('--static') || existsSync(join(call.folder, 'package.json'));
+  return local ?? (isProject ? undefined : onlyService(services));
 }
 
 export const namesApp = ({ words, rest, flags }: Invocation): boolean =>
