@@ -115,6 +115,28 @@ fi
     expect(resolve(['node_modules/.bin/site'], ['start'])).toMatchObject(found);
   });
 
+  test('follows the shim of pnpm 12, whose paths are relative to its folder', () => {
+    const shim = `#!/bin/sh
+basedir_abs=$(CDPATH= cd -P -- "$basedir" && pwd -P) || exit $?
+if [ -z "$NODE_PATH" ]; then
+  export NODE_PATH="$basedir_abs"/'../a':"$basedir_abs"/'../b'
+else
+  export NODE_PATH="$basedir_abs"/'../a':"$basedir_abs"/'../b':"$NODE_PATH"
+fi
+if [ -n "$msys" ] && command -v node >/dev/null 2>&1; then
+  exec node  "$basedir_win"/'../next/dist/bin/next' "$@"
+else
+  exec node  "$basedir_abs"/'../next/dist/bin/next' "$@"
+fi
+`;
+    write('node_modules/.bin/twelve', shim);
+    expect(resolve(['twelve', 'start'])).toMatchObject({
+      file: at('node_modules/next/dist/bin/next'),
+      args: ['start'],
+      env: { NODE_PATH: `${at('node_modules/.bin')}/../a:${at('node_modules/.bin')}/../b` },
+    });
+  });
+
   test('says that a file is a shell script or another program', () => {
     write('run', '#!/usr/bin/env bash\r\nset -e\r\n./migrate\r\nexec node app.js "$@"\r\n');
     for (const words of [['run'], ['bash', 'run']])

@@ -234,10 +234,11 @@ class CommandResolver {
     if (dirname(file) === this.#variables.BERRY_BIN_FOLDER)
       return this.#command(['node', ...parseCommand(lines[1] ?? '', {}).words.slice(2, 3), ...args]);
     const last = lines.findLast((line) => /^(?:exec\s+)?(?:node|npm|npx|pnpm|yarn|tsx)\s/.test(line)) ?? '';
-    const { words, rest } = parseCommand(last.replace(/\s+"?\$[@*]"?$/, ''), { basedir: dirname(file) });
+    const variables = { basedir: dirname(file), basedir_abs: realpathSync(dirname(file)) };
+    const { words, rest } = parseCommand(last.replace(/\s+"?\$[@*]"?$/, ''), variables);
     const isShim = /^basedir\w*=/m.test(text) && words[0] === 'exec' && rest === '' && !file.endsWith('.sh');
     if (isShim && /^\.?bin$|^pnpm$/.test(basename(dirname(file)))) {
-      const modules = /^\s*export NODE_PATH="([^"$]+)"$/m.exec(text)?.[1];
+      const [modules] = parseCommand(/^\s*export NODE_PATH=(.*)$/m.exec(text)?.[1] ?? '', variables).words;
       if (modules !== undefined)
         this.#env.NODE_PATH = [modules, this.#variables.NODE_PATH ?? []].flat().join(delimiter);
       return this.#command([...words.map((word) => word.replace(/\$basedir\w*/, dirname(file))), ...args]);
