@@ -35,14 +35,12 @@ export async function readConfigs(
   node: string,
 ): Promise<ServiceConfigs> {
   const read = (from: string) => readConfig(call, flags, name, from, account, node);
-  const findRelease = (link: string): string | null =>
-    hasReleases ? asUser(account, () => realOf(join(stateFolderOf(name), link))) : null;
-  const listFiles = (release: string | null): readonly string[] =>
-    release === null ? [] : (flags['--config']?.map((file) => resolve(release, file)) ?? findConfigFiles(release));
+  const listFiles = (release: string): readonly string[] =>
+    flags['--config']?.map((file) => resolve(release, file)) ?? findConfigFiles(release);
   // A file that the releases share is a symlink to the one in the app's folder.
   const hasOwnFile = (release: string): boolean =>
     asUser(account, () => listFiles(release).some((file) => isInside(file, release) && statOf(file)?.isFile()));
-  const [current, previous] = [findRelease('current'), findRelease('previous')];
+  const [current = null, previous = null] = hasReleases ? asUser(account, () => findLinkedReleases(name)) : [];
   const config = await read(folder);
   const served = current !== null && hasOwnFile(current) ? await read(current) : config;
   const { file } = served;
@@ -52,6 +50,14 @@ export async function readConfigs(
     );
   const before = previous === null || served === config ? served : await read(previous).catch(() => null);
   return { config, served, isAppInReleases: hasReleases && [served, before].every((one) => one?.app !== undefined) };
+}
+
+/** The targets of `current` and `previous`. The app can point those anywhere, also to a folder whose files root would trust. */
+function findLinkedReleases(name: string): readonly (string | null)[] {
+  const state = realOf(stateFolderOf(name)) ?? stateFolderOf(name);
+  return ['current', 'previous']
+    .map((link) => realOf(join(state, link)))
+    .map((release) => (release !== null && isInside(release, state) ? release : null));
 }
 
 async function readConfig(
