@@ -234,12 +234,23 @@ describe("a service with the machine's Limpet", () => {
   });
 });
 
-describe('the launcher of 4.0.0', () => {
-  test('runs the global install once that has upgraded a service', async () => {
-    await orders.run(`npm install /srv/4.0.0.tgz\n${orders.install.replace('app.mjs', 'app.mjs --name former')}`);
+describe('a machine of 4.0.0', () => {
+  const books = appAt(host, '/srv/books', 8130);
+
+  test('has a launcher that runs the global install once that has upgraded the services', async () => {
+    await books.create('/srv/4.0.0.tgz');
+    await books.run(`${books.install} --git`);
     await installGlobally(first);
-    expect(await host.run(`${launcher} --version`)).toBe('4.0.0');
+    expect([await host.run(`${launcher} --version`), await books.get('/')]).toEqual(['4.0.0', 'visit 1']);
     await host.run('/usr/bin/limpet upgrade --all');
     expect(await host.run(`${launcher} --version`)).toBe(first);
+  });
+
+  test('lets the global install change a service that keeps its own Limpet, and takes pushes to that', async () => {
+    await books.run("limpet service install --idle 1h --migrate 'true'");
+    expect(await books.push(say('second'))).not.toContain('git has exited');
+    expect(await books.push('echo "throw 1" >app.mjs')).toContain('git has exited with 1');
+    expect(await books.get('/')).toBe('second 2');
+    expect(JSON.parse(await host.run('cat /var/lib/books/limpet/cluster.json')).release.version).toBe('4.0.0');
   });
 });

@@ -8,9 +8,9 @@ const root = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-choose-')));
 afterAll(() => rmSync(root, { recursive: true }));
 
 const own = join(root, 'shop/node_modules/limpet/bin/limpet.js');
-for (const folder of [dirname(own), join(root, 'shop/admin'), join(root, 'blog')])
+for (const folder of [dirname(own), join(root, 'shop/admin'), join(root, 'shop/pages'), join(root, 'blog')])
   mkdirSync(folder, { recursive: true });
-writeFileSync(own, '');
+for (const file of [own, join(root, 'shop/admin/package.json')]) writeFileSync(file, '');
 
 const copy = '/usr/local/lib/limpet/site/limpet/bin/limpet.js';
 
@@ -19,11 +19,20 @@ test.each([
   ['shop', true, '/var/lib/site/current/node_modules/limpet/bin/limpet.js', own],
   ['shop/admin', false, own, own],
   ['shop/admin', true, copy, copy],
+  ['shop/pages', false, copy, copy],
   ['blog', false, copy, copy],
   ['blog', true, copy, copy],
 ])(
   'chooses the Limpet of the unit and of the hook for %s, with releases: %s',
   (folder, hasReleases, command, hookCommand) => {
-    expect(chooseLimpet({ name: 'site', folder: join(root, folder), hasReleases })).toEqual({ command, hookCommand });
+    expect(chooseLimpet({ name: 'site', folder: join(root, folder), hasReleases }, undefined)).toEqual({
+      command,
+      hookCommand,
+    });
   },
 );
+
+test('keeps the Limpet above a folder without a package.json, if the service runs that', () => {
+  const place = { name: 'site', folder: join(root, 'shop/pages'), hasReleases: false };
+  expect(chooseLimpet(place, { command: own }).command).toBe(own);
+});

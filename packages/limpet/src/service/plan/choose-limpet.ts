@@ -1,11 +1,12 @@
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersFrom } from '../../base/app/app-file.ts';
 import { usageError } from '../../base/line/command.ts';
+import { packageFiles } from '../../package-files.ts';
 import { isInside } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { copiedCommandOf, copyFolderOf } from '../copies/limpet-copy.ts';
-import { findServiceAt, readServices, workingFolderOf } from '../installed-services.ts';
+import { findServiceAt, readServices, type Service, workingFolderOf } from '../installed-services.ts';
 import type { ServicePlan } from '../service-files.ts';
 import type { Place } from './choose-place.ts';
 
@@ -16,14 +17,29 @@ export const commandIn = (folder: string): string | null =>
   existsSync(join(folder, commandInApp)) ? join(folder, commandInApp) : null;
 
 /** The app's own Limpet, or else a copy of the machine's. */
-export function chooseLimpet(place: Place): Pick<ServicePlan, 'command' | 'hookCommand'> {
+export function chooseLimpet(
+  place: Place,
+  installed: Pick<Service, 'command'> | undefined,
+): Pick<ServicePlan, 'command' | 'hookCommand'> {
   const { name, folder, hasReleases } = place;
-  // A member of a workspace has its packages from the root, which a release lacks.
-  const places = hasReleases ? [folder] : [folder, ...foldersFrom(realOf(folder) ?? folder)];
-  const own = places.map(commandIn).find((one) => one !== null);
+  // A release has no folder above it with packages.
+  const own = commandIn(folder) ?? (hasReleases ? undefined : findAbove(folder, installed));
   if (own === undefined) return { hookCommand: copiedCommandOf(name), command: copiedCommandOf(name) };
   assertIsNotShared(own, place);
   return { hookCommand: own, command: hasReleases ? join(workingFolderOf(place), commandInApp) : own };
+}
+
+/** A member of a workspace has its packages from the root. Any other folder has such a Limpet only if the owner has chosen it, by running it. */
+function findAbove(folder: string, installed: Pick<Service, 'command'> | undefined): string | undefined {
+  const above = foldersFrom(realOf(folder) ?? folder)
+    .map(commandIn)
+    .find((one) => one !== null);
+  if (above === undefined || existsSync(join(folder, 'package.json'))) return above;
+  const root = realpathSync(join(above, '../..'));
+  const isChosen = [packageFiles.command, installed?.command ?? []]
+    .flat()
+    .some((one) => isInside(realOf(one) ?? one, root));
+  return isChosen ? above : undefined;
 }
 
 /** The upgrade or removal of another service would change this one, and so might its app. Only the root of a workspace may share its Limpet. */

@@ -49,7 +49,7 @@ export async function planService(typed: Invocation, recorded: InstalledService 
   assertFitsReleases(call, place, start, settings);
   const pushSteps = choosePushSteps(call, installed, settings, place.hasReleases);
   const { paths, named } = choosePaths(call, installed, place, appInFolder(start, config), config, account);
-  const limpet = chooseLimpet(place);
+  const limpet = chooseLimpet(place, installed);
   const plan: ServicePlan = {
     ...place,
     ...(user !== undefined && { user }),
