@@ -39,10 +39,11 @@ async function runningVersions(name: string): Promise<readonly string[]> {
 
 /** Responds as load.mjs expects, without any package. */
 const notesApp = `require('node:http').createServer((req, res) => {
-  const visits = Number(/visits=(\\d+)/.exec(req.headers.cookie)?.[1] ?? 0) + 1;
+  const visits = Number(/visits=(\\d+)/.exec(req.headers.cookie)?.[1] ?? 0) + (req.method === 'GET' ? 1 : 0);
+  res.setHeader('set-cookie', 'visits=' + visits);
   if (req.url === '/secret') res.end(process.env.SECRET ?? 'fallback');
   else if (req.method === 'POST') res.end('Cannot POST /');
-  else res.setHeader('set-cookie', 'visits=' + visits).end('visit ' + visits + '\\n');
+  else res.end('visit ' + visits + '\\n');
 }).listen(process.env.PORT);
 `;
 

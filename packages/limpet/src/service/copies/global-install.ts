@@ -34,7 +34,10 @@ export function isExposed(command: string): boolean {
 }
 
 /** npm's prefix is that of its Node, except in Debian's packages. */
-const prefixes = (): readonly string[] => [dirname(dirname(process.execPath)), '/usr/local', '/usr'];
+const prefixes = [dirname(dirname(process.execPath)), '/usr/local', '/usr'] as const;
+
+/** The command that `npm install -g` would make for this Node. */
+export const expectedGlobalLimpet = (): string => commandOfPackage(join(prefixes[0], belowPrefix));
 
 /** The command of a global install that only root can change, and that is not older than this Limpet. Null if there is none. */
 export function findGlobalLimpet(): string | null {
@@ -48,7 +51,7 @@ export function findGlobalLimpet(): string | null {
       !hasUntrusted(realpathSync(folder))
     );
   };
-  const found = prefixes()
+  const found = prefixes
     .map((prefix) => join(prefix, belowPrefix))
     .find((folder) => attempt(() => isUsable(folder), false));
   return found === undefined ? null : commandOfPackage(found);

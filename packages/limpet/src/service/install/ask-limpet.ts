@@ -72,7 +72,7 @@ export function checkSettings(plan: ServicePlan, named: NamedFiles, account: Acc
 /** Why the service's copy of Limpet may refuse settings that this Limpet has accepted. */
 function explainCopy(plan: ServicePlan, output: string): string {
   if (!usesMachineLimpet(plan)) return '';
-  if (output.includes('LIMPET_NO_CLIENT'))
+  if (output.includes('@redis/client'))
     return `\nLimpet loads that package from beside its own, so also run npm install with Limpet's tarball in ${plan.folder}.`;
   const version = versionOf(plan.command);
   return version === release.version
