@@ -176,3 +176,16 @@ test('the error page after a saved transfer does not say that the last step has 
   await page.reload();
   await expectText(page, '.done', '12.50 sent to Bob');
 });
+
+test("the footer names the version that answers, also after a canary's node has died and come back", async () => {
+  const cluster = await startDemo('npm start', 2);
+  await run(cluster, 'npm run canary -- start packages/demo/dist/app.js --share 100 --nodes 1');
+  const page = await signIn(await (await openWindow()).newPage(), cluster.url, 'ann');
+  await expectText(page, 'footer', /answered by n3.*app v2/s);
+  await operate(cluster, 'kill', 'n3', '--for', '5m');
+  await expectText(page, 'footer', /answered by n[12]/);
+  expect(await page.locator('footer').innerText()).not.toContain('app v2');
+  await page.reload();
+  await operate(cluster, 'restart', 'n3');
+  await expectText(page, 'footer', /answered by n3.*app v2/s);
+});

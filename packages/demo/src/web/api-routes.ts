@@ -5,7 +5,7 @@ import { emptyTransferHistory } from '../bank/transfer.ts';
 import { accountRule, readAccount, readPreferences, transfer } from './input.ts';
 import { recordMove } from './node-trail.ts';
 import { type DataSource, responseMetaOf, summaryOf } from './response-meta.ts';
-import { nodeName } from './session-location.ts';
+import { appVersion, nodeName } from './session-location.ts';
 import { signIn } from './sign-in.ts';
 import { defaultPreferences, endSession, sessionOf } from './state.ts';
 
@@ -38,7 +38,7 @@ export function apiRoutes(ledger: Ledger): Router {
     summary.balanceCents - (sessionOf(req).purse ?? emptyTransferHistory).sentCents;
 
   routes.get('/me', (req, res) => {
-    if (accountOf(req, res) !== null) send(req, res, 'session', {});
+    if (accountOf(req, res) !== null) send(req, res, 'session', { appVersion });
   });
   routes.post('/sign-in', async (req, res) => {
     const account = readAccount(req);
