@@ -62,6 +62,22 @@ test('writes to a new file after the log is moved away and SIGUSR1 is sent', asy
   expect([code, JSON.parse(stdout).path]).toEqual([0, '/']);
 });
 
+test('limpet logs --since prints all lines from that time on, and no earlier one', async () => {
+  const pathsSince = async (time: string): Promise<readonly string[]> => {
+    const { stdout } = await runLimpet(['logs', 'access', '--since', time, '--run-dir', cluster.runDir]);
+    return stdout.match(/(?<="path":")[^"]*/g) ?? [];
+  };
+  await ask('GET', '/early', {});
+  const { time } = await waitUntil(() => readLines('access.log').find(({ path }) => path === '/early'));
+  const sinceMs = Date.parse(time) + 1;
+  await waitUntil(() => Date.now() > sinceMs);
+  const paths = Array.from({ length: 30 }, (_, at) => `/late/${at}`);
+  for (const path of paths) await ask('GET', path, {});
+  await waitUntil(() => readLines('access.log').some(({ path }) => path === paths.at(-1)));
+  expect(await pathsSince(new Date(sinceMs).toISOString())).toEqual(paths);
+  expect(await pathsSince('1h')).toContain('/early');
+});
+
 test('limpet logs --json prints each line as an object with its time, level and process', async () => {
   const { code, stdout } = await runLimpet(['logs', 'supervisor', '--json', '--run-dir', cluster.runDir]);
   const entries = stdout

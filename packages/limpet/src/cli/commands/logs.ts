@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { duration } from '@limpet/config';
 import { didYouMean, LimpetError } from '@limpet/core';
 import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '../../base/line/command.ts';
 import { adviseWord } from '../../base/line/other-spellings.ts';
@@ -13,10 +14,11 @@ import {
 const pollMs = 100;
 const linesUsual = 20;
 const linesMax = 10_000;
+const age = duration(0, Number.MAX_SAFE_INTEGER);
 
 export const logs = clientCommand({
   name: 'logs',
-  usage: 'logs [node] [-f] [--lines <n>] [--raw] [--json]',
+  usage: 'logs [node] [-f] [--lines <n>] [--since <time>] [--raw] [--json]',
   summary: 'shows the output of the app and of Limpet',
   about:
     'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), a job (j1), the supervisor (supervisor), which reports deaths, restarts and deploys, or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
@@ -26,17 +28,21 @@ export const logs = clientCommand({
     flag('-f', 'Follows new output until Ctrl-C.'),
     flag('--follow', 'The same as -f.'),
     flag('--lines <n>', `Lines of each file; ${linesUsual} unless given.`),
+    flag('--since <time>', 'All lines since a time, such as 10m, 14:30 or "2027-01-08 14:30".'),
     flag('--raw', 'Leaves out time, level and name.'),
     jsonFlag,
   ],
   examples: [
     ['limpet logs -f', 'everything, as it is written'],
     ['limpet logs n2 --lines 100', 'what n2 wrote before it died'],
+    ['limpet logs --since 1h', 'everything from the last hour'],
     ['limpet logs supervisor', 'the last deaths, restarts and deploys'],
     ['limpet logs access -f', 'requests, with --access-log'],
   ],
   async run(call) {
     const lines = readLines(call);
+    const [since] = call.flags.get('--since') ?? [];
+    const sinceMs = since === undefined ? 0 : readSince(since, Temporal.Now.zonedDateTimeISO());
     const runDir = await findRunDir(call);
     const { listLogs, OutputLogReader } = await import('@limpet/supervisor');
     const print = call.flags.has('--json')
@@ -49,7 +55,7 @@ export const logs = clientCommand({
       let last: OutputEntry | null = null;
       const onLine = (line: string, at: number): void => {
         last = parseOutputEntry(name, line, at, last);
-        pending.push(last);
+        if (last.at >= sinceMs) pending.push(last);
       };
       files.set(name, new OutputLogReader(runDir, name, count, onLine));
     };
@@ -68,7 +74,9 @@ export const logs = clientCommand({
     }
     for (const file of files.values()) file.close();
     if (pending.length === 0 && lines > 0 && !call.flags.has('--json'))
-      call.screen.err(`there is no output${wanted === undefined ? '' : ` of ${wanted}`} yet`);
+      call.screen.err(
+        `there is no output${wanted === undefined ? '' : ` of ${wanted}`} ${since === undefined ? 'yet' : `since ${since}`}`,
+      );
     flush();
     return 0;
   },
@@ -97,7 +105,25 @@ function readLines({ flags, problems }: Invocation): number {
       : [`--lines takes a number up to ${linesMax}, not "${text}"`];
   const [problem] = [...problems, ...wrong];
   if (problem !== undefined) throw usageError(problem);
-  return Number(text);
+  return flags.has('--since') && !flags.has('--lines') ? Number.MAX_SAFE_INTEGER : Number(text);
+}
+
+/** In milliseconds since the epoch. A time without an offset is local, as in the output, and one without a date is the last such time. */
+export function readSince(written: string, now: Temporal.ZonedDateTime): number {
+  const text = written.trim();
+  // A bare number could be a year, an hour or a number of minutes.
+  const agoMs = /[a-z]/i.test(text) ? age.read(text.replace(/^-| +ago$/gi, ''), '') : undefined;
+  if (agoMs !== undefined) return now.epochMilliseconds - agoMs;
+  try {
+    if (/^\d\d?:\d\d(?::[\d.]+)?$/.test(text)) {
+      const today = now.withPlainTime(text.replace(/^\d:/, '0$&'));
+      return (today.epochMilliseconds > now.epochMilliseconds ? today.subtract({ days: 1 }) : today).epochMilliseconds;
+    }
+    if (/:.*[Z+-]/i.test(text)) return Temporal.Instant.from(text).epochMilliseconds;
+    return Temporal.PlainDateTime.from(text).toZonedDateTime(now.timeZoneId).epochMilliseconds;
+  } catch {
+    throw usageError(`--since takes a time such as 10m, 2h, 14:30 or "2027-01-08 14:30", not "${written}"`);
+  }
 }
 
 /** The access log is left out by default, because its volume would hide the other output. */
