@@ -7,7 +7,7 @@ import {
   nodesHoldSessions,
   storeNameOf,
 } from '../actions/preview.ts';
-import { isSingle } from '../map/node-state.ts';
+import { isSingle, keptDownUntil, wantedNodesOf } from '../map/node-state.ts';
 import { capitalize, countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
 
 /** Shows the progress of the latest failover. */
@@ -50,8 +50,20 @@ function describeProtection(status: Status): string {
   return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
 }
 
+/** Nothing if the node has been drained or removed before its return. */
+function describeReturn(
+  { node, downMs, backAfterMs }: DeathReport,
+  status: Status,
+): (readonly [string, number | null])[] {
+  if (backAfterMs !== null) return [[`${node} is back`, backAfterMs]];
+  const wanted = wantedNodesOf(status).find(({ id }) => id === node);
+  if (wanted === undefined) return [];
+  const isKeptDown = downMs !== undefined && keptDownUntil(wanted, status) !== null;
+  return [isKeptDown ? [`${node} is kept down for`, downMs] : [`${node} is back`, null]];
+}
+
 function Report({ death, status }: { death: DeathReport; status: Status }) {
-  const { node, sessions, took, lost, how, at, successor, downMs, ownSessions } = death;
+  const { node, sessions, took, lost, how, at, successor, ownSessions } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
@@ -70,9 +82,7 @@ function Report({ death, status }: { death: DeathReport; status: Status }) {
           ['Users served again', death.servedAfterMs],
         ] as const)),
     ...(successor === 'buddies' ? [['Takeover complete', death.copiesAfterMs] as const] : []),
-    downMs === undefined || death.backAfterMs !== null
-      ? [`${node} is back`, death.backAfterMs]
-      : [`${node} is kept down for`, downMs],
+    ...describeReturn(death, status),
   ];
   return (
     <>

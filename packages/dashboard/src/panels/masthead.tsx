@@ -13,6 +13,7 @@ interface MastheadProps {
 }
 
 export function Masthead({ live: { snapshot, link, isSignedIn }, signIn, theme, turnTheme }: MastheadProps) {
+  const url = snapshot?.status.siteUrl ?? snapshot?.status.url ?? '';
   return (
     <header class="masthead">
       <h1>
@@ -23,7 +24,7 @@ export function Masthead({ live: { snapshot, link, isSignedIn }, signIn, theme, 
           <span title={snapshot.status.appFile ?? ''}>
             {snapshot.status.appFile?.split(/[\\/]/).at(-1) ?? 'limpet'}
           </span>{' '}
-          at <a href={snapshot.status.url}>{snapshot.status.url.replace(/^https?:\/\//, '')}</a>, supervisor up{' '}
+          at <a href={url}>{url.replace(/^https?:\/\//, '')}</a>, supervisor up{' '}
           {formatDuration(snapshot.status.supervisor.uptimeMs)}
         </p>
       )}

@@ -83,7 +83,7 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
       </>
     ),
     notes: [
-      node.reason !== null && `Reason: ${node.reason}`,
+      node.reason !== null && (node.mode === 'ready' || node.pid !== null) && `Reason: ${node.reason}`,
       node.full !== undefined && `Refuses new sessions: ${node.full}`,
       node.queue !== undefined &&
         `Queue: ${formatCount(node.queue.waiting)} waiting, ${formatCount(node.queue.refused)} refused so far`,

@@ -1,7 +1,7 @@
 import type { JobStatus, NodeStatus, Status } from '@limpet/supervisor';
 import { describeOwnSessions, losesSessions, nodesHoldSessions, storeNameOf } from '../actions/preview.ts';
 import { isSilent, isSingle, keptDownUntil, wantedNodesOf } from '../map/node-state.ts';
-import { countOf, formatTime, listOf, namesOf } from '../style/format.ts';
+import { capitalize, countOf, formatTime, listOf, namesOf } from '../style/format.ts';
 
 /** The state of the cluster in one line. Planned work, such as a drain or a restart, is not a problem while requests are served. */
 export function summarize(status: Status): { readonly isProblem: boolean; readonly text: string } {
@@ -42,15 +42,18 @@ export function explainOutage(status: Status): string | null {
 }
 
 function problemOf(status: Status): string | null {
-  const { sessionLog, nodes, pools, restarts, balancers, repository } = status;
+  const { sessionLog, nodes, pools, restarts, balancers, repository, abandonedRestart } = status;
   if (status.stopping) return 'The cluster is stopping';
   if (explainOutage(status) !== null) return pools.length === 0 ? 'Nothing is served' : 'The app is not served';
   if (!balancers.some(({ health }) => health === 'alive')) return 'Nothing is served: no balancer is up';
   if (repository?.isCutOff) return `${storeNameOf(status)} cannot be used`;
   if (sessionLog?.problems.length) return 'The session log has a problem';
+  // The first sentence has the node and its fault. Remedies follow.
+  if (abandonedRestart !== undefined) return capitalize(abandonedRestart.split('. ')[0] ?? '');
   const down = nodes.filter(
-    ({ id, health, mode, reason, givenUp }) =>
-      givenUp || (health === 'dead' && mode === 'ready' && reason !== null && !restarts.includes(id)),
+    ({ id, health, mode, reason, givenUp, failsToStart }) =>
+      givenUp ||
+      (mode === 'ready' && (failsToStart || (health === 'dead' && reason !== null && !restarts.includes(id)))),
   ).length;
   if (down > 0) return `${down} of ${countOf(nodes.length, 'node')} down`;
   if (nodes.some(isSilent)) return describeSilent(nodes.filter(isSilent));

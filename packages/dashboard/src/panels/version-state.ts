@@ -45,8 +45,9 @@ function roleOf({ name, share, nodes, keptUntilMs }: VersionStatus, status: Stat
   return share === null ? 'main' : 'new';
 }
 
-/** The last recall, and a deploy that has succeeded since. The latest comes first. */
-export function describeOutcomes({ lastRecall, lastDeploy }: Status): readonly string[] {
+/** The last recall, and a deploy that has succeeded since. The latest comes first. A running test replaces them. */
+export function describeOutcomes({ lastRecall, lastDeploy, testing }: Status): readonly string[] {
+  if (testing !== undefined) return [`${testing} is being tested, and gets no users yet.`];
   const deploy =
     lastDeploy === undefined ? [] : [`${lastDeploy.version} was deployed at ${formatTime(lastDeploy.at)}.`];
   if (lastRecall === null) return deploy;

@@ -64,7 +64,8 @@ async function recall(call: Invocation, ask: Ask, [version = '']: readonly strin
 async function link(call: Invocation, ask: Ask): Promise<ExitCode> {
   const forMs = readFlag(call, '--ttl', duration(1_000, 30 * 24 * 3_600_000), 3_600_000);
   const { path } = await ask('link', { to: readDestination(call), forMs });
-  const { url } = await ask('status', null);
+  const status = await ask('status', null);
+  const url = status.siteUrl ?? status.url;
   return printResult(call, { url: url + path }, [url + path]);
 }
 
