@@ -20,3 +20,8 @@ test.each([
 ])('limpet run %j is refused with a hint', (words, hint) => {
   expect(() => readRunLine({ words, rest: [] })).toThrow(hint);
 });
+
+test("limpet run passes on a -- that follows the command's arguments", () => {
+  expect(readRunLine({ words: ['npm', 'run', 'cleanup'], rest: ['--dry-run'] })).toBe('npm run cleanup -- --dry-run');
+  expect(readRunLine({ words: [], rest: ['npm', 'test', '--', '-t'] })).toBe('npm test -- -t');
+});

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { LimpetError, shellWord } from '@limpet/core';
 import type { QueryResult } from '@limpet/supervisor';
 import { createMark, groupMarkName, ShellCommand } from '@limpet/transport';
+import { commandWords } from '../../base/app/as-is.ts';
 import { scriptEndingPattern } from '../../base/line/arguments.ts';
 import { clientCommand, findRunDir, flag, type Invocation, usageError } from '../../base/line/command.ts';
 import { formatCommand } from '../../base/line/shell-line.ts';
@@ -79,7 +80,7 @@ export const run = clientCommand({
 
 /** Throws LIMPET_USAGE. */
 export function readRunLine({ words, rest }: Pick<Invocation, 'words' | 'rest'>): string {
-  const all = [...words, ...rest];
+  const all = commandWords({ words, rest });
   const [first = ''] = all;
   if (first.trim() === '' || (all.length === 1 && first === '.'))
     throw usageError("limpet run needs a command, as in limpet run 'node seed.js'. To serve an app, use limpet start");
