@@ -42,7 +42,7 @@ const groups = {
   failures: ['deadline', 'replayable', 'idempotencyTtl', 'hangTimeout', 'maxMemory', 'orphanTimeout', 'errorPages'],
   sessions: ['idle', 'absolute', 'adoptSessions', 'cookie', 'hostCookie', 'sessionHeader', 'secretFile'],
   storage: [...restOf(sessionLogOptions), 'storeFailureMode', 'connectRedis', 'allMachines'],
-  https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'http2', 'tlsCiphers'],
+  https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'redirectFrom', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol', 'behindFront'],
   files: ['static', 'spa', 'immutable'],
   load: ['balancers', 'rebalance', 'compress', 'lane'],

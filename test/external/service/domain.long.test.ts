@@ -206,6 +206,19 @@ describe('with --domain', () => {
     await expectSession();
   });
 
+  test('--redirect-from adds a name to the certificate and redirects it, until --drop-domain', async () => {
+    expect(await install('--redirect-from www.site.test')).toContain('serves on https://site.test/,');
+    expect(await readNames()).toEqual(['site.test', 'www.site.test']);
+    const shown = "-o /dev/null -w '%{url_effective}'";
+    expect(await host.run(`curl -fsSL ${shown} 'http://www.site.test/secret?a=1'`)).toBe(
+      'https://site.test/secret?a=1',
+    );
+    await host.run('certbot renew --cert-name limpet-site --force-renewal');
+    await install('--drop-domain www.site.test');
+    expect(await readNames()).toEqual(['site.test']);
+    await expectSession();
+  });
+
   test('a push passes its test', async () => {
     await install("--git --test 'curl -fsS $BASE_URL/secret'");
     expect(await site.push("sed -i 's/visit /second /' app.mjs")).toContain('has passed its test');

@@ -203,8 +203,10 @@ class ClientConnection {
       response.isLast ||= this.#bytes === 0;
       serveHalfClosed(this.#socket, this.#beganMs, () => this.#response ?? response);
       if (isWaiting && response.isLast) this.#lingerWhenSent();
-    } else if (this.#bytes > 0) abortConnection(this.#socket, 'LIMPET_BAD_REQUEST');
-    else this.#socket.end();
+    } else if (this.#bytes > 0) {
+      const { responseHeaders } = this.#lane.context.cluster.settings ?? {};
+      abortConnection(this.#socket, 'LIMPET_BAD_REQUEST', { responseHeaders });
+    } else this.#socket.end();
   };
 
   #lingerWhenSent(): void {

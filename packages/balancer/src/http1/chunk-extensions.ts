@@ -2,7 +2,6 @@ import { createServer } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { ClientLimits } from '@limpet/config';
 import type { PipelinedRequest } from './pipelining.ts';
-import { abortConnection } from './refusal.ts';
 
 /**
  * Limits the chunk extensions of a whole body. Node limits them only per chunk, so a body could consist of endless extensions
@@ -15,7 +14,7 @@ import { abortConnection } from './refusal.ts';
 export function limitChunkExtensions(
   turn: PipelinedRequest,
   limits: () => Pick<ClientLimits, 'chunkExtensionBytes'>,
-  onRefusal: () => void,
+  refuse: () => void,
 ): void {
   const { request, body } = turn;
   if (request.headers['transfer-encoding'] === undefined) return;
@@ -36,8 +35,7 @@ export function limitChunkExtensions(
       if (request.readableLength > 0 || socket.readableLength > 0) return;
       const { chunkExtensionBytes } = limits();
       if (chunkExtensionBytes === 0 || count.bytesAt(socket.bytesRead) <= chunkExtensionBytes) return;
-      onRefusal();
-      abortConnection(socket, 'LIMPET_CHUNK_EXTENSIONS');
+      refuse();
     });
   };
 }

@@ -1,11 +1,13 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import type { ErrorCode } from '@limpet/core';
 import { lingeringClose } from '../connection/closing.ts';
+import { pageWithHeaders, type WithResponseHeaders } from '../http/configured-headers.ts';
 import { formatPage, renderPage, type SitePages } from '../http/page.ts';
 import { lastPipelined } from './pipelining.ts';
 
-export interface RefusalOptions {
+export interface RefusalOptions extends WithResponseHeaders {
   /** Fills the page's text. */
   readonly what?: string;
   readonly isHead?: boolean;
@@ -22,7 +24,7 @@ export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOpt
   const assumed = code === 'LIMPET_HEADERS_TOO_LARGE' ? 'text/html' : '';
   const { what = '', isHead = false, accept = assumed, ...rest } = options;
   const page = renderPage(code, { accept, detail: { what, method: what }, ...rest });
-  lingeringClose(socket, formatPage(page, isHead));
+  lingeringClose(socket, formatPage(pageWithHeaders(page, options, socket instanceof TLSSocket), isHead));
 }
 
 const broken = new WeakSet<Duplex>();
@@ -31,7 +33,7 @@ const broken = new WeakSet<Duplex>();
 export function abortConnection(
   socket: Duplex,
   code: ErrorCode,
-  options: Pick<RefusalOptions, 'what' | 'sitePages'> = {},
+  options: Pick<RefusalOptions, 'what' | 'sitePages' | 'responseHeaders'> = {},
 ): void {
   // Node repeats the error for every further chunk.
   if (broken.has(socket)) return;

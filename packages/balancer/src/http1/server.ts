@@ -9,6 +9,7 @@ import {
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import type { ErrorCode } from '@limpet/core';
 import { closeIfStillIdle, isEndedByClient, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
@@ -78,7 +79,11 @@ export function createHttp1Server(
     limitChunkExtensions(
       turn,
       () => context.cluster.settings?.clientLimits ?? clientLimitsDefault,
-      () => context.refusals.record('chunkExtensionBytes'),
+      () => {
+        context.refusals.record('chunkExtensionBytes');
+        const { responseHeaders } = context.cluster.settings ?? {};
+        abortConnection(request.socket, 'LIMPET_CHUNK_EXTENSIONS', { responseHeaders });
+      },
     );
     turn.begin(() => start(context, server, turn, redirectsTo));
   };
@@ -91,8 +96,9 @@ export function createHttp1Server(
   server.on('connect', (request, socket) => {
     socket.on('error', () => {});
     afterPipelined(socket, () => {
-      if (isAuthority(request.url ?? '')) refuseBytes(socket, 'LIMPET_METHOD', { what: 'CONNECT' });
-      else refuseBytes(socket, 'LIMPET_BAD_REQUEST', { what: 'the request target' });
+      const { responseHeaders } = context.cluster.settings ?? {};
+      if (isAuthority(request.url ?? '')) refuseBytes(socket, 'LIMPET_METHOD', { what: 'CONNECT', responseHeaders });
+      else refuseBytes(socket, 'LIMPET_BAD_REQUEST', { what: 'the request target', responseHeaders });
     });
   });
   server.on('clientError', (error: ClientError, socket) => {
@@ -109,10 +115,10 @@ export function createHttp1Server(
       // A fault of the head counts before one of its body, also in a pipelined request that has not had its turn yet.
       const request = lastPipelined(socket)?.request;
       const { settings } = context.cluster;
-      const sitePages = settings?.sitePages;
+      const { sitePages, responseHeaders } = settings ?? {};
       const head = request?.complete === false && settings ? buildRequestHead(rawHeadOf(request), settings) : null;
-      if (head?.kind === 'refused') abortConnection(socket, head.code, { what: head.what, sitePages });
-      else abortConnection(socket, code, { sitePages });
+      if (head?.kind === 'refused') abortConnection(socket, head.code, { what: head.what, sitePages, responseHeaders });
+      else abortConnection(socket, code, { sitePages, responseHeaders });
     }
   });
   server.on('upgrade', (request, socket, early) => {
@@ -224,6 +230,7 @@ function incomingOf(
     redirectsTo,
     body,
     down,
+    isEncrypted: request.socket instanceof TLSSocket,
     isOpen,
     askForBody: () => {
       down.isInvited = true;

@@ -1,6 +1,7 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { ClientLimits } from '@limpet/config';
 import type { ReadProgress } from '../connection/send-queues.ts';
+import { pageWithHeaders, type WithResponseHeaders } from '../http/configured-headers.ts';
 import { withoutSpace } from '../http/fields.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
 import { fieldNameOf } from '../http/header-lines.ts';
@@ -31,6 +32,7 @@ export interface StreamStart {
 
 export class Http2Request implements IncomingRequest {
   readonly method: string;
+  readonly isEncrypted = true;
   readonly accept: string;
   readonly expect: string | undefined;
   readonly body: BodySource;
@@ -93,14 +95,20 @@ export class Http2Request implements IncomingRequest {
    * Aborts the request if its client sends or reads too slowly, and returns that limit. `sentAtMs`: when its connection last sent a part
    * of any response. `passedMs`: time since the last check.
    */
-  checkTimeouts(limits: ClientLimits, sentAtMs: number, passedMs: number, nowMs: number): ReportedLimit | null {
+  checkTimeouts(
+    limits: ClientLimits & WithResponseHeaders,
+    sentAtMs: number,
+    passedMs: number,
+    nowMs: number,
+  ): ReportedLimit | null {
     const sinceMs = this.down.pausesSinceMs(sentAtMs, limits.writeStallMs);
     if (sinceMs !== null && this.#progress.isStalled(sinceMs, limits.writeStallMs, nowMs)) {
       this.down.cut();
       return 'writeStallMs';
     }
     const limit = this.#isLate(limits, nowMs) ? 'headTimeMs' : this.#isDripping(limits, passedMs) ? 'bodyRate' : null;
-    if (limit !== null) this.down.breakOff(renderPage('LIMPET_REQUEST_TIMEOUT', { accept: this.accept }));
+    if (limit !== null)
+      this.down.breakOff(pageWithHeaders(renderPage('LIMPET_REQUEST_TIMEOUT', { accept: this.accept }), limits, true));
     return limit;
   }
 

@@ -4,6 +4,7 @@ import type { ClientLimits } from '@limpet/config';
 import { hungUpEvent } from '../connection/closing.ts';
 import { takeListeners } from '../connection/take-listeners.ts';
 import { addressOf, parseAddress } from '../http/addresses.ts';
+import type { WithResponseHeaders } from '../http/configured-headers.ts';
 import { refuseBytes } from '../http1/refusal.ts';
 import { refusedMax } from '../limits/limits.ts';
 
@@ -77,7 +78,7 @@ export function connectionLimitKey(address: string): string {
 }
 
 /** Read again for each connection. */
-export interface ConnectionLimitSettings {
+export interface ConnectionLimitSettings extends WithResponseHeaders {
   readonly clientLimits: Pick<ClientLimits, 'connections' | 'addressConnections'>;
   /** Whether many clients share this address. */
   readonly isShared: (address: string) => boolean;
@@ -118,7 +119,10 @@ export function limitConnections(
     socket.once('close', () => {
       refused -= 1;
     });
-    refuseBytes(socket, kind === 'full' ? 'LIMPET_CONNECTIONS_FULL' : 'LIMPET_ADDRESS_BUSY', { retryAfter: 1 });
+    refuseBytes(socket, kind === 'full' ? 'LIMPET_CONNECTIONS_FULL' : 'LIMPET_ADDRESS_BUSY', {
+      retryAfter: 1,
+      responseHeaders: settings()?.responseHeaders,
+    });
   };
   server.on('connection', (socket: Socket) => {
     const { clientLimits, isShared } = settings() ?? {};

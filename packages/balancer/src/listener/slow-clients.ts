@@ -5,6 +5,7 @@ import { resetConnection } from '../connection/closing.ts';
 import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { bytesOf } from '../http/addresses.ts';
+import type { WithResponseHeaders } from '../http/configured-headers.ts';
 import type { BodySource } from '../http/request-body.ts';
 import { BodyRate } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
@@ -92,21 +93,21 @@ export class SlowClients {
     return [...this.#watched].some(({ socket, hasSpoken }) => !hasSpoken && bytesOf(socket) === 0);
   }
 
-  checkTimeouts(limits: SlowLimits, nowMs: number): void {
+  checkTimeouts(limits: SlowLimits & WithResponseHeaders, nowMs: number): void {
     const passedMs = Number.isNaN(this.#checkedAtMs) ? 0 : nowMs - this.#checkedAtMs;
     this.#checkedAtMs = nowMs;
     for (const watched of [...this.#watched])
       runGuarded(watched.socket, () => this.#check(watched, limits, passedMs, nowMs));
   }
 
-  #check(watched: WatchedClient, limits: SlowLimits, passedMs: number, nowMs: number): void {
+  #check(watched: WatchedClient, limits: SlowLimits & WithResponseHeaders, passedMs: number, nowMs: number): void {
     if (isSilent(watched, limits, nowMs)) watched.socket.destroy();
     else if (isStalled(watched, limits, nowMs)) {
       this.#onCut('writeStallMs');
       resetConnection(watched.socket);
     } else if (isDripping(watched, limits, passedMs)) {
       this.#onCut('bodyRate');
-      abortConnection(watched.socket, 'LIMPET_REQUEST_TIMEOUT');
+      abortConnection(watched.socket, 'LIMPET_REQUEST_TIMEOUT', { responseHeaders: limits.responseHeaders });
     }
   }
 }

@@ -1,6 +1,7 @@
 import type { PoolPlan } from '@limpet/config';
-import { type ConfiguredHeaders, hostOfUpstream } from '@limpet/core';
+import { hostOfUpstream } from '@limpet/core';
 import type { ByteRange } from '../connection/bytes.ts';
+import { HeaderEdits, ResponseHeaders, usesTls } from '../http/configured-headers.ts';
 import { isTrustedByServers } from '../http/fields.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { OutgoingHead, RequestHead } from '../http/request-head.ts';
@@ -15,38 +16,6 @@ import {
   type UrlMapping,
 } from '../rules/reverse-mapping.ts';
 import type { UpstreamAddress } from './pool-upstream.ts';
-
-/** Sets and removes configured headers. */
-class HeaderEdits {
-  readonly #names: ReadonlySet<string>;
-  readonly #added: readonly string[];
-
-  constructor(headers: ConfiguredHeaders = {}, except = '') {
-    const entries = Object.entries(headers).filter(([name]) => name.toLowerCase() !== except);
-    this.#names = new Set(entries.map(([name]) => canonical(name)));
-    this.#added = entries.filter(([, value]) => value !== '').flat();
-  }
-
-  has(name: string): boolean {
-    return this.#names.has(name);
-  }
-
-  apply(lines: HeaderLines): HeaderLines {
-    if (this.#names.size === 0) return lines;
-    const { list } = lines;
-    const kept: string[] = [];
-    for (let at = 0; at < list.length; at += 2) {
-      const name = list[at] ?? '';
-      if (!this.#names.has(canonical(name))) kept.push(name, list[at + 1] ?? '');
-    }
-    return HeaderLines.ofList(kept.concat(this.#added));
-  }
-}
-
-/** CGI-like servers read `X_User` as `X-User`, so a client could otherwise forge a configured header. */
-const canonical = (name: string): string => name.toLowerCase().replaceAll('_', '-');
-
-const usesTls = ({ client }: RequestHead): boolean => client.endsWith('https');
 
 /** A head with other lines. Its path becomes a string only if that is read. */
 class HeadWithLines implements OutgoingHead {
@@ -71,12 +40,11 @@ class HeadWithLines implements OutgoingHead {
 
 /** What a pool changes in requests and responses. Without options, it parses only the headers of redirects. */
 export class PoolRewrites {
+  readonly responseHeaders: ResponseHeaders | null;
   readonly #plan: PoolPlan;
   /** The upstream sees another host or path than the client. */
   readonly #isMapped: boolean;
   readonly #request: HeaderEdits;
-  readonly #secureResponse: HeaderEdits;
-  readonly #plainResponse: HeaderEdits;
   readonly #addsPort: boolean;
   /** The last result of `portLine`, because most requests of a pool have the same host. */
   #port = { host: '', isSecure: false, line: '' };
@@ -84,10 +52,8 @@ export class PoolRewrites {
   constructor(plan: PoolPlan) {
     this.#plan = plan;
     this.#isMapped = plan.upstreamHost !== undefined || plan.upstreamPath !== undefined;
-    this.#request = new HeaderEdits(plan.requestHeaders);
-    this.#secureResponse = new HeaderEdits(plan.responseHeaders);
-    // RFC 6797 §7.2 forbids this header over plain HTTP.
-    this.#plainResponse = new HeaderEdits(plan.responseHeaders, 'strict-transport-security');
+    this.#request = new HeaderEdits(Object.entries(plan.requestHeaders ?? {}));
+    this.responseHeaders = plan.responseHeaders ? new ResponseHeaders(plan.responseHeaders) : null;
     this.#addsPort = !this.#request.has('x-forwarded-port');
   }
 
@@ -119,8 +85,7 @@ export class PoolRewrites {
   response(response: ResponseHead, head: RequestHead, address: UpstreamAddress): void {
     if (this.#isMapped || (response.status !== 200 && response.fields.has('location')))
       response.fields = this.#reverseAll(response.lines, this.#mapping(head, address));
-    if (this.#plan.responseHeaders === undefined) return;
-    response.fields = (usesTls(head) ? this.#secureResponse : this.#plainResponse).apply(response.fields);
+    if (this.responseHeaders !== null) response.fields = this.responseHeaders.ofUpstream(response.fields, head);
   }
 
   #reverseAll(lines: readonly string[], mapping: UrlMapping): HeaderLines {

@@ -1,5 +1,5 @@
 import { constants, type FileHandle, open } from 'node:fs/promises';
-import type { Downstream } from '../http/downstream.ts';
+import type { OwnResponse } from '../http/downstream.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { type Logger, warnRateLimited } from '../log/log.ts';
 
@@ -13,7 +13,7 @@ const challengeBytesMax = 1024;
 export async function serveChallenge(
   { method, path }: Pick<RequestHead, 'method' | 'path'>,
   webroot: string,
-  down: Downstream,
+  down: OwnResponse,
   log: Logger,
 ): Promise<boolean> {
   const name = method === 'GET' || method === 'HEAD' ? challengePath.exec(path)?.[0] : undefined;

@@ -1,4 +1,7 @@
 import { placementRingOf, servingVersionSlot } from '@limpet/core';
+import { usesTls } from '../http/configured-headers.ts';
+import { HeaderLines } from '../http/header-lines.ts';
+import type { ResponseHead } from '../http/response-head.ts';
 import { classifyRequest } from '../rules/page-requests.ts';
 import { emptyResponse, planResponse, sendFile } from '../static/send-file.ts';
 import { isBelowPrefix, type StaticSite } from '../static/static-site.ts';
@@ -83,7 +86,14 @@ export class FileRoute {
     // Relative links in the folder's page need the slash.
     const location = `${this.#written}/${this.#request.head.path.slice(this.#written.length)}`;
     const { head } = emptyResponse(301, ['Location', location, 'Cache-Control', 'no-cache', 'Content-Length', '0']);
+    this.#addHeaders(head);
     return { kind: 'buffered', head, body: [] };
+  }
+
+  #addHeaders(head: ResponseHead): void {
+    const { settings, head: asked } = this.#request;
+    if (settings.responseHeaders !== null)
+      head.fields = HeaderLines.ofList(settings.responseHeaders.ofOwn(head.lines, usesTls(asked)));
   }
 
   /** `isOwn`: the file is that of the URL, and does not stand in for a missing one. */
@@ -103,6 +113,7 @@ export class FileRoute {
       const file = await this.#site.find(name, [...new Set([versionSlot, ...others])], this.#context.log);
       if (file === null) return null;
       const { head, span } = planResponse(request.head, file, status, caching);
+      this.#addHeaders(head);
       // The page's later requests must reach the same version, as they do after a page of the app.
       route?.setCookies(head, versionSlot, this.#ignoresDraw);
       if (span === null) return { kind: 'buffered', head, body: [] };

@@ -1,5 +1,5 @@
 import { familyOf, httpsPort, type PinTarget, parsePinLink, type SessionFamily } from '@limpet/core';
-import { type Downstream, sendPage } from '../http/downstream.ts';
+import { type OwnResponse, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { findSession } from '../rules/find-session.ts';
@@ -8,7 +8,7 @@ import type { ClusterState } from '../state/cluster-state.ts';
 import type { BalancerContext } from './route-request.ts';
 
 /** The health check for an outer load balancer. It is public, so it reveals nothing but readiness. */
-export function serveHealth({ method }: RequestHead, isServing: boolean, down: Downstream): void {
+export function serveHealth({ method }: RequestHead, isServing: boolean, down: OwnResponse): void {
   const isAllowed = method === 'GET' || method === 'HEAD';
   const text = !isAllowed ? 'GET or HEAD\n' : isServing ? 'ok\n' : 'not ready\n';
   const lines = ['Content-Type', 'text/plain; charset=utf-8', 'Content-Length', String(text.length)];
@@ -22,7 +22,11 @@ export function serveHealth({ method }: RequestHead, isServing: boolean, down: D
  * Redirects to the same URL over HTTPS. A 308 keeps the method and body (RFC 9110 §15.4.9). Only the request's validated host is used, so
  * this is not an open redirect.
  */
-export function sendRedirect({ host, path }: Pick<RequestHead, 'host' | 'path'>, port: number, down: Downstream): void {
+export function sendRedirect(
+  { host, path }: Pick<RequestHead, 'host' | 'path'>,
+  port: number,
+  down: OwnResponse,
+): void {
   const name = host.replace(/:[0-9]+$/, '');
   const place = port === httpsPort ? name : `${name}:${port}`;
   down.head(308, '', ['Location', `https://${place}${path}`, 'Content-Length', '0', 'Cache-Control', 'no-store']);
@@ -37,7 +41,7 @@ export async function servePinLink(
   { cluster, pools, moveUser }: BalancerContext,
   head: RequestHead,
   accept: string,
-  down: Downstream,
+  down: OwnResponse,
 ): Promise<void> {
   const { settings } = cluster;
   const refuse = (code: 'LIMPET_LINK_ENDED' | 'LIMPET_LINK_TOO_EARLY' | 'LIMPET_LINK_CLOSED') =>
@@ -87,7 +91,7 @@ function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: Cl
 }
 
 /** Redirects to the start page. No earlier request of the user is repeated. */
-function redirectToStart(down: Downstream, cookies: readonly string[], path = '/'): void {
+function redirectToStart(down: OwnResponse, cookies: readonly string[], path = '/'): void {
   const lines = ['Location', path, 'Content-Length', '0', 'Cache-Control', 'no-store'];
   down.head(303, '', [...lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);
   down.end();

@@ -196,3 +196,14 @@ describe('a file', () => {
     expect(countOpen(realPath)).toBe(0);
   });
 });
+
+test("--response-header reaches files, and leaves an upload's sandbox and type alone", async () => {
+  site.put({ 'public/uploads/cv.html': 'cv' });
+  const siteHeaders = { 'Content-Security-Policy': 'img-src *', 'Content-Type': '', 'Cache-Control': 'max-age=60' };
+  await site.serve({ sandboxed: [site.at('public/uploads')] }, { siteHeaders });
+  const { head } = await site.get('/uploads/cv.html');
+  expect(head.match(/(?<=^content-security-policy: ).*/gim)).toEqual([expect.stringMatching(/^sandbox/), 'img-src *']);
+  expect(head).toMatch(/^content-type: text\/html/im);
+  for (const path of ['/', '/docs', '/assets/a.js'])
+    expect(await site.header(path, 'cache-control')).toBe('max-age=60');
+});

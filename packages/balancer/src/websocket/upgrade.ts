@@ -1,6 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { endAfter } from '../connection/exceptions.ts';
+import { pageWithHeaders } from '../http/configured-headers.ts';
 import { sendPage } from '../http/downstream.ts';
 import { type Page, renderPage } from '../http/page.ts';
 import { emptyBody } from '../http/request-body.ts';
@@ -38,7 +40,8 @@ export function upgrade(
   const record = (response: ResponseStats, routed: ProxyRequest | null): void =>
     recordRequest(context, { logged: rawHeadOf(request) }, response, routed, beganMs);
   if (decision.kind === 'page') {
-    sendPage(client.down, decision.page, request.method === 'HEAD');
+    const page = pageWithHeaders(decision.page, context.cluster.settings, socket instanceof TLSSocket);
+    sendPage(client.down, page, request.method === 'HEAD');
     record(client.down, null);
   } else forwardUpgrade(context, decision.head, client, record).catch((error) => endAfter(error, socket));
   return 'handled';

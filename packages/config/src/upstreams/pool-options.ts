@@ -94,8 +94,9 @@ export const poolOptions = allTaking(null, {
     reader: headers,
     byDefault: null,
     means:
-      'Header to set in responses of upstreams, such as Strict-Transport-Security (HSTS). You can give the flag several times.',
-    effect: "Limpet replaces the upstream's header of that name. An empty value removes the header.",
+      'Header to set in every response, such as Strict-Transport-Security (HSTS). You can pass the flag several times.',
+    effect:
+      "Limpet replaces the app's or upstream's header of that name, and an empty value removes it. A private response stays private, and a sandbox stays.",
   },
   upstreamCiphers: {
     reader: ciphers,

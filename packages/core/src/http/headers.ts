@@ -44,7 +44,7 @@ const forSharedCaches = /^(?:public|s-maxage|proxy-revalidate|private=)/i;
 const freshness = /^(?:max-age|immutable|stale-|no-cache)/i;
 const keepsOut = /^(?:private|no-store)$/i;
 
-const directivesOf = (control: string): readonly string[] =>
+export const directivesOf = (control: string): readonly string[] =>
   (control.match(/(?:[^,"]|"(?:\\.|[^"\\])*")+/g) ?? []).map((directive) => directive.trim()).filter(Boolean);
 
 /** Whether this Cache-Control value lets a shared cache serve the response to other users. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { chooseDomains, chooseStartFlags, domainsOf } from './domains.ts';
+import { chooseDomains, chooseStartFlags, domainsOf, namesOf } from './domains.ts';
 
 const choose = (flags: Record<string, string[]>, former: string[] = []) =>
-  chooseDomains(new Map(Object.entries(flags)), former);
+  chooseDomains(new Map(Object.entries(flags)), { domains: former, redirected: [] }).domains;
 
 describe('the names of a service', () => {
   test('grow with each --domain, in the form that a certificate has', () => {
@@ -41,6 +41,7 @@ describe('the flags of --domain', () => {
   const sources = {
     name: 'shop',
     domains: ['b.example', 'a.example'],
+    redirected: [],
     hadDomains: false,
     hasIpv6: true,
     kept: {},
@@ -73,5 +74,49 @@ describe('the flags of --domain', () => {
     const kept = chooseStartFlags({ ...sources, given: { '--nodes': ['2'], '--tls-ciphers': ['HIGH'] } });
     const flags = chooseStartFlags({ ...sources, domains: [], hadDomains: true, kept, given: { '--port': ['80'] } });
     expect(flags).toEqual({ '--nodes': ['2'], '--port': ['80'] });
+  });
+});
+
+describe('--redirect-from', () => {
+  /** The flags of the unit after these installs. */
+  function install(...lines: Record<string, string[]>[]): Record<string, readonly string[]> {
+    return lines.reduce<Record<string, readonly string[]>>((kept, line) => {
+      const former = namesOf({ name: 'shop', start: { words: [], rest: [], flags: kept } });
+      const { '--domain': _added, '--drop-domain': _dropped, ...given } = line;
+      const names = chooseDomains(new Map(Object.entries(line)), former);
+      return chooseStartFlags({
+        name: 'shop',
+        ...names,
+        hadDomains: former.domains.length > 0,
+        hasIpv6: true,
+        kept,
+        given,
+      });
+    }, {});
+  }
+  const first = { '--domain': ['old.example'], '--redirect-from': ['WWW.old.example.'] };
+  const rename = { '--domain': ['new.example'], '--redirect-from': ['old.example'] };
+
+  test('keeps the earlier names after a rename, with the new name first', () => {
+    expect(install(first, rename, { '--nodes': ['2'] })).toMatchObject({
+      '--server-names': ['new.example,old.example,www.old.example'],
+      '--redirect-from': ['old.example,www.old.example'],
+    });
+  });
+
+  test('ends for a name that is dropped, or passed to --domain', () => {
+    const flags = install(first, rename, { '--drop-domain': ['www.old.example'], '--domain': ['old.example'] });
+    expect(flags['--server-names']).toEqual(['new.example,old.example']);
+    expect(flags).not.toHaveProperty('--redirect-from');
+    expect(install(first, { '--drop-domain': ['old.example,www.old.example'] })).toEqual({});
+  });
+
+  test('is refused without a name to redirect to', () => {
+    expect(() => install(first, { '--drop-domain': ['old.example'] })).toThrow('no name would be left');
+  });
+
+  test('orders no certificate for a site that has its own', () => {
+    const own = { '--server-names': ['a.example'], '--redirect-from': ['www.a.example'] };
+    expect(install(own, {})).toEqual(own);
   });
 });

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
 import { planInnerPorts } from '../front/sites.ts';
-import { chooseDomains, chooseStartFlags, domainsOf } from '../https/domains.ts';
+import { chooseDomains, chooseStartFlags, domainsOf, namesOf } from '../https/domains.ts';
 import type { InstalledService, Service } from '../installed-services.ts';
 import { chooseJobs } from '../jobs/choose-jobs.ts';
 import { hasIpv6 } from '../machine.ts';
@@ -41,9 +41,9 @@ export async function chooseFlags(
   installed: InstalledService | undefined,
   former: Service | undefined,
 ): Promise<AskedFlags> {
-  const domains = chooseDomains(call.flags, domainsOf(installed));
+  const { domains, redirected } = chooseDomains(call.flags, namesOf(installed));
   const inner = domains.length === 0 ? undefined : await planInnerPorts(name, installed);
-  const sources = { name, domains, inner, hadDomains: domainsOf(installed).length > 0, hasIpv6: hasIpv6() };
+  const sources = { name, domains, redirected, inner, hadDomains: domainsOf(installed).length > 0, hasIpv6: hasIpv6() };
   const given = Object.fromEntries([...call.flags].filter(([flag]) => !ownFlags.includes(flag)));
   const flags = chooseStartFlags({ ...sources, kept: keepFlags(call.flags, former), given });
   const before = chooseStartFlags({ ...sources, kept: keepFlags(new Map(), installed), given: {} });

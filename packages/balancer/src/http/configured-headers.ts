@@ -1,0 +1,156 @@
+/** Applies `--request-header` and `--response-header`. */
+
+import { type ConfiguredHeaders, directivesOf, forOneUser, isCdnHeader, isForSharedCaches } from '@limpet/core';
+import type { OwnResponse } from './downstream.ts';
+import { HeaderLines } from './header-lines.ts';
+import type { Page } from './page.ts';
+import type { RequestHead } from './request-head.ts';
+
+type Entries = readonly (readonly [name: string, value: string])[];
+
+/** CGI-like servers read `X_User` as `X-User`, so a client could otherwise forge a configured header. */
+const canonical = (name: string): string => name.toLowerCase().replaceAll('_', '-');
+
+export const usesTls = ({ client }: Pick<RequestHead, 'client'>): boolean => client.endsWith('https');
+
+/** Sets and removes headers. An empty value removes one. */
+export class HeaderEdits {
+  readonly #names: ReadonlySet<string>;
+  readonly #added: readonly string[];
+
+  constructor(entries: Entries) {
+    this.#names = new Set(entries.map(([name]) => canonical(name)));
+    this.#added = entries.filter(([, value]) => value !== '').flat();
+  }
+
+  has(name: string): boolean {
+    return this.#names.has(name);
+  }
+
+  /** A line for which `isKept` holds stays beside the configured one. */
+  apply(lines: HeaderLines, isKept: (name: string, value: string) => boolean = () => false): HeaderLines {
+    if (this.#names.size === 0) return lines;
+    const { list, names } = lines;
+    const kept: string[] = [];
+    for (const [at, lower] of names.entries()) {
+      const value = list[2 * at + 1] ?? '';
+      if (!this.#names.has(canonical(lower)) || isKept(lower, value)) kept.push(list[2 * at] ?? '', value);
+    }
+    return HeaderLines.ofList(kept.concat(this.#added));
+  }
+}
+
+const isAboutCaching = (name: string): boolean => name === 'cache-control' || name === 'expires' || isCdnHeader(name);
+
+/** These say what Limpet's own page or file is. With another type, an uploaded picture could run as a page. */
+const describesBody = (name: string): boolean =>
+  /^(?:content-(?:type|encoding|range)|x-content-type-options|location)$/.test(name);
+
+/** The sandbox of an upload, and the line that keeps users' responses apart in a cache. Clients obey all such lines of a response. */
+const protectsUsers = (name: string, value: string): boolean =>
+  (name === 'content-security-policy' && /(?:^|[;,])\s*sandbox\b/i.test(value)) ||
+  (name === 'vary' && /(?:^|,)\s*(?:cookie|authorization|\*)\s*(?:,|$)/i.test(value));
+
+const isOwnPolicy = (name: string): boolean => name === 'content-security-policy' || name === 'vary';
+
+const says = (control: string, pattern: RegExp): boolean => directivesOf(control).some((one) => pattern.test(one));
+const noStore = /^no-store$/i;
+
+/** The Cache-Control of a response for one user. `own` is the response's value, and `wanted` is the configured one. */
+function restrictControl(own: string, wanted: string): string {
+  if (says(wanted, noStore)) return wanted;
+  if (says(own, noStore)) return own;
+  if (says(own, /^private$/i)) return says(wanted, /^no-cache$/i) ? forOneUser(own, true) : own;
+  return forOneUser(wanted, says(own, /^no-cache$/i));
+}
+
+/** The edits for one scheme and one kind of response. */
+class ResponseEdits {
+  readonly #shared: HeaderEdits;
+  /** For a response to one user. Null if no header is about caching. */
+  readonly #private: HeaderEdits | null;
+  readonly #control: string | undefined;
+  readonly #isKept: (name: string, value: string) => boolean;
+
+  constructor(entries: Entries, isKept: (name: string, value: string) => boolean) {
+    const isCaching = ([name]: Entries[number]): boolean => isAboutCaching(canonical(name));
+    const isControl = ([name]: Entries[number]): boolean => canonical(name) === 'cache-control';
+    const harmless = entries.filter((entry) => !isCaching(entry) || (!isControl(entry) && says(entry[1], noStore)));
+    this.#shared = new HeaderEdits(entries);
+    this.#private = entries.some(isCaching) ? new HeaderEdits(harmless) : null;
+    this.#control = entries.find(isControl)?.[1];
+    this.#isKept = isKept;
+  }
+
+  /** `asked`: the request's lines, if its credentials make the response private unless that says otherwise. */
+  apply(lines: HeaderLines, asked?: HeaderLines): HeaderLines {
+    if (this.#private === null) return this.#shared.apply(lines, this.#isKept);
+    const own = lines.all('cache-control').join(', ');
+    const isPersonal = (asked?.has('cookie') || asked?.has('authorization')) && !isForSharedCaches(own);
+    if (!isPersonal && !lines.has('set-cookie') && !says(own, /^(?:private|no-store)(?:$|=)/i))
+      return this.#shared.apply(lines, this.#isKept);
+    const edited = this.#private.apply(lines, this.#isKept);
+    if (this.#control === undefined) return edited;
+    const others = edited.without((name) => name === 'cache-control').list;
+    return HeaderLines.ofList([...others, 'Cache-Control', restrictControl(own, this.#control)]);
+  }
+}
+
+/** `--response-header`. No value lets a cache share a private response, and none removes a sandbox. */
+export class ResponseHeaders {
+  readonly #relayed: readonly [plain: ResponseEdits, secure: ResponseEdits];
+  readonly #own: readonly [plain: ResponseEdits, secure: ResponseEdits];
+
+  constructor(headers: ConfiguredHeaders) {
+    const secure = Object.entries(headers);
+    // RFC 6797 §7.2 forbids this header over plain HTTP.
+    const plain = secure.filter(([name]) => name.toLowerCase() !== 'strict-transport-security');
+    const ownEdits = (entries: Entries): ResponseEdits =>
+      new ResponseEdits(
+        entries.filter(([name, value]) => !describesBody(canonical(name)) || /^nosniff$/i.test(value)),
+        isOwnPolicy,
+      );
+    this.#relayed = [new ResponseEdits(plain, protectsUsers), new ResponseEdits(secure, protectsUsers)];
+    this.#own = [ownEdits(plain), ownEdits(secure)];
+  }
+
+  ofUpstream(lines: HeaderLines, request: RequestHead): HeaderLines {
+    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines);
+  }
+
+  /** Most apps do not mark a signed-in user's page as private, because no cache would store it without the configured header. */
+  ofNode(lines: HeaderLines, request: RequestHead): HeaderLines {
+    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, request.lines);
+  }
+
+  /** For a response that the balancer makes. `lines`: alternating name and value. */
+  ofOwn(lines: readonly string[], isSecure: boolean): readonly string[] {
+    return this.#own[isSecure ? 1 : 0].apply(HeaderLines.ofList(lines)).list;
+  }
+}
+
+/** Absent or null without `--response-header`. */
+export interface WithResponseHeaders {
+  readonly responseHeaders?: ResponseHeaders | null | undefined;
+}
+
+export const pageWithHeaders = (
+  page: Page,
+  settings: WithResponseHeaders | null | undefined,
+  isSecure: boolean,
+): Page =>
+  settings?.responseHeaders ? { ...page, lines: settings.responseHeaders.ofOwn(page.lines, isSecure) } : page;
+
+/** Adds the headers to a response that the balancer writes to `down`. */
+export function withHeaders(
+  down: OwnResponse,
+  { responseHeaders }: WithResponseHeaders,
+  isSecure: boolean,
+): OwnResponse {
+  if (!responseHeaders) return down;
+  return {
+    head: (status, statusText, lines) => down.head(status, statusText, responseHeaders.ofOwn(lines, isSecure)),
+    write: (chunk) => down.write(chunk),
+    end: () => down.end(),
+  };
+}
