@@ -8,22 +8,22 @@ import { cell, code } from './markdown-text.mjs';
 
 /** For a command that a guide describes, the page has only the summary of the help, and this link. */
 const guides = {
-  start: '[Running an app](running.md)',
-  stop: '[A full stop](guarantees.md#a-full-stop)',
-  restart: '[A rolling restart](deploys.md#a-rolling-restart)',
+  start: '[Start your app](running.md)',
+  stop: '[Stopping and starting](guarantees.md#stopping-and-starting)',
+  restart: '[Rolling restart](deploys.md#rolling-restart)',
   reload:
-    '[Change the configuration](production.md#change-the-configuration) and [Load new code](running.md#load-new-code)',
-  run: '[Run a command once](running.md#run-a-command-once)',
-  upgrade: '[Upgrades](upgrades.md)',
+    '[Change the configuration](production.md#change-the-configuration) and [Restart or reload](running.md#restart-or-reload)',
+  run: '[Run a one-off command](jobs.md#run-a-one-off-command)',
+  upgrade: '[Upgrade Limpet or Node](upgrades.md)',
   check: '[Check your settings](configuration.md#check-your-settings)',
-  service: '[Production](production.md)',
-  deploy: '[Deploys](deploys.md)',
-  rollback: '[Go back](deploys.md#go-back)',
-  canary: '[A canary](deploys.md#a-canary)',
-  receive: '[From a git push to a deploy](pushes.md)',
-  status: '[The status](monitoring.md#the-status)',
+  service: '[Run your app as a service](production.md)',
+  deploy: '[Zero-downtime deploys](deploys.md)',
+  rollback: '[Roll back](rollbacks.md)',
+  canary: '[Canary releases](deploys.md#canary-releases)',
+  receive: '[Deploy with git](pushes.md)',
+  status: '[Check the status](monitoring.md#check-the-status)',
   dashboard: '[The dashboard](monitoring.md#the-dashboard)',
-  logs: '[Logs](monitoring.md#logs)',
+  logs: '[Logs](logs.md)',
 };
 
 const isJson = ({ flag }) => flag === '--json';

@@ -20,11 +20,11 @@ const remedies = [
   ],
   [
     ['LIMPET_HANDED_OVER'],
-    'A slow request was still running when its session moved, as in [a restart or a deploy](guarantees.md#a-restart-or-a-deploy).',
+    'A slow request was still running when its session moved, as in [a restart or a deploy](guarantees.md#restarts-and-deploys).',
   ],
   [
     ['LIMPET_REFUSED'],
-    'Similar requests have crashed workers. See [A node dies again and again](troubleshooting.md#a-node-dies-again-and-again).',
+    'Similar requests have crashed workers. See [A node keeps crashing](troubleshooting.md#a-node-keeps-crashing).',
   ],
   [
     ['LIMPET_NO_ANSWER'],
@@ -36,7 +36,7 @@ const remedies = [
   ],
   [
     ['LIMPET_OVERLOADED'],
-    'Requests arrive [faster than the app serves them](http.md#crowds-and-overload), or the balancer has [no connection left](http.md#limits) for them.',
+    'Requests arrive [faster than the app serves them](http.md#overload), or the balancer has [no connection left](http.md#limits) for them.',
   ],
   [
     ['LIMPET_NODE_FULL', 'LIMPET_NOT_KEPT'],
@@ -58,7 +58,7 @@ const remedies = [
   ],
   [
     ['LIMPET_SESSION_SCHEMA'],
-    'The session has a schema number that this version of the app [does not read](deploys.md#sessions-of-two-versions).',
+    'The session has a schema number that this version of the app [does not read](deploy-rules.md#session-schemas).',
   ],
   [
     ['LIMPET_GONE', 'LIMPET_SESSION_GONE'],
@@ -82,7 +82,7 @@ const remedies = [
       'LIMPET_WEBSOCKET_VERSION',
       'LIMPET_LOOP',
     ],
-    'The balancer [refuses such requests](http.md#what-is-refused).',
+    'The balancer [refuses such requests](http.md#refused-requests).',
   ],
   [['LIMPET_NO_POOL'], "No [pool](backends.md#pools-paths-and-headers) matches the request's host and path."],
 ];

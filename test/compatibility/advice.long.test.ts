@@ -55,7 +55,7 @@ test.each([
   ['mail.cjs', ''],
 ])('points to the manual for %s, which does not listen', async (app, text) => {
   const cluster = await startCluster({ folder: folderWith({ [app]: text }), app, nodes: 1, waitReady: false });
-  await printed(cluster, "--job 'node worker.js': see docs/running.md#jobs");
+  await printed(cluster, "--job 'node worker.js': see docs/jobs.md");
 });
 
 test('warns when the first node is ready that the others will not fit into the memory limit', async () => {

@@ -42,7 +42,8 @@ async function signInAt(url: string, node: string): Promise<Client> {
 }
 
 test("the README's quick start shows a buddy that serves, and a load that loses nothing", async () => {
-  const [start = '', kill = '', dashboard = '', load = '', ...others] = commandsOf('README.md', 'Quick start');
+  const [start = '', kill = '', ...others] = commandsOf('README.md', 'Quick start');
+  const [dashboard = '', load = ''] = commandsOf('README.md', 'Explore the demo');
   expect([start, others]).toEqual(['npm ci && npm start', ['npm test']]);
   const folder = temporaryFolder();
   const env = { ...freePorts, LIMPET_RUN_DIR: join(folder, '.limpet') };

@@ -6,7 +6,7 @@ import { findMetricsPage, formatMetricsTable, metricsTablePattern } from '../sup
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const page = readFileSync(findMetricsPage(), 'utf8');
 
-describe('the page on monitoring', () => {
+describe('the manual', () => {
   test('has the table of metrics that `npm run docs` writes', () => {
     expect(metricsTablePattern.exec(page)?.[0]).toBe(formatMetricsTable());
   });
@@ -15,7 +15,7 @@ describe('the page on monitoring', () => {
     const rules = read('docs/alerts/limpet.yml');
     const alerts = [...rules.matchAll(/^ +- alert: (\w+)$/gm)].map(([, name]) => name);
     expect(alerts.length).toBeGreaterThan(5);
-    expect([...page.matchAll(/^\| `(Limpet\w+)` \|/gm)].map(([, name]) => name)).toEqual(alerts);
+    expect([...read('docs/monitoring.md').matchAll(/^\| `(Limpet\w+)` \|/gm)].map(([, name]) => name)).toEqual(alerts);
   });
 });
 

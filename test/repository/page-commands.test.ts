@@ -5,7 +5,7 @@ import { resolveOptions } from '../../packages/config/src/options/resolve-option
 import { readCommandLine } from '../../packages/limpet/src/cli/cli.ts';
 import { parseOptions } from '../sim/options.ts';
 import { commandBlocks, inlineCommands, splitCommands } from '../support/docs/page-commands.ts';
-import { ranElsewhere, ranNowhere } from '../support/docs/page-commands-elsewhere.ts';
+import { pagesRanElsewhere, ranElsewhere, ranNowhere } from '../support/docs/page-commands-elsewhere.ts';
 import { repositoryRoot } from './tree.ts';
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
@@ -74,6 +74,7 @@ describe('the commands of the manual', () => {
   test('are skipped only with a reason, or a file that runs them', () => {
     const listed = [...Object.keys(ranElsewhere), ...Object.keys(ranNowhere)];
     expect(listed.filter((command) => !lines.includes(command))).toEqual([]);
-    expect(Object.values(ranElsewhere).filter((file) => !existsSync(join(repositoryRoot, file)))).toEqual([]);
+    const files = [...Object.values(ranElsewhere), ...Object.values(pagesRanElsewhere)];
+    expect(files.filter((file) => !existsSync(join(repositoryRoot, file)))).toEqual([]);
   });
 });

@@ -8,17 +8,19 @@ import { startCluster } from '../../support/cluster.ts';
 import { runCommand } from '../../support/command.ts';
 import { readersFolder } from '../../support/docs/example-folder.ts';
 import { commandBlocks, splitCommands } from '../../support/docs/page-commands.ts';
-import { ranElsewhere, ranNowhere } from '../../support/docs/page-commands-elsewhere.ts';
+import { pagesRanElsewhere, ranElsewhere, ranNowhere } from '../../support/docs/page-commands-elsewhere.ts';
 
 /** The commands of README and docs, run as they stand there, but for addresses, cookies and hashes. */
 
 const isStart = (command: string): boolean => /^(?:npx )?limpet start /.test(command);
 const isInRepository = (command: string): boolean => /^(?:npm run|npx vitest) /.test(command);
 
-const ours = commandBlocks.map(({ page, heading, commands }) => ({
-  place: `${page}, ${heading}`,
-  commands: commands.filter((command) => !(command in ranElsewhere || command in ranNowhere)),
-}));
+const ours = commandBlocks
+  .filter(({ page }) => !(page in pagesRanElsewhere))
+  .map(({ page, heading, commands }) => ({
+    place: `${page}, ${heading}`,
+    commands: commands.filter((command) => !(command in ranElsewhere || command in ranNowhere)),
+  }));
 const all = ours.flatMap(({ commands }) => commands);
 const toCluster = ours
   .map(({ place, commands }) => ({ place, commands: commands.filter((one) => !isStart(one) && !isInRepository(one)) }))

@@ -8,10 +8,10 @@ import { appAt } from './app.ts';
 import { debian13, TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';
 
-/* The backup and the restore of production.md as they stand there. The second host is a fresh Debian 13. */
+/* The backup and the restore of backups.md as they stand there. The second host is a fresh Debian 13. */
 
 const commandsOf = (heading: string): readonly string[] =>
-  commandBlocks.find((one) => one.page === 'docs/production.md' && one.heading === heading)?.commands ?? [];
+  commandBlocks.find((one) => one.page === 'docs/backups.md' && one.heading === heading)?.commands ?? [];
 
 const [backUp, restore] = [commandsOf('Make a backup'), commandsOf('Restore a backup')];
 const scriptFile = '/usr/local/sbin/backup-shop';

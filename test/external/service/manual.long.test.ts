@@ -8,7 +8,7 @@ import { acceptTerms, startAuthority } from './authority.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';
 
-/* The commands of production.md, pushes.md and upgrades.md as they stand there. The tests of a host go on from each other. */
+/* The commands of the server guides, exactly as they are written. The tests of a host go on from each other. */
 
 /** Pebble takes such a name, and Caddy makes its certificate itself. */
 const site = 'https://shop.localhost/';
@@ -19,31 +19,30 @@ const probe = `curl -fsS ${site}secret`;
 const taken = new Set<string>();
 
 /** The commands of each block below the heading, for the test's host name. */
-function blocksOf(heading: string): readonly string[] {
-  const blocks = commandBlocks.filter(
-    (one) => /^docs\/(?:production|pushes|upgrades)/.test(one.page) && one.heading === heading,
-  );
-  if (blocks.length === 0) throw new Error(`there are no commands below "${heading}"`);
+function blocksOf(page: string, heading: string): readonly string[] {
+  const blocks = commandBlocks.filter((one) => one.page === `docs/${page}.md` && one.heading === heading);
+  if (blocks.length === 0) throw new Error(`${page}.md has no commands below "${heading}"`);
   for (const command of blocks.flatMap(({ commands }) => commands)) taken.add(command);
   return blocks.map(({ commands }) => commands.join('\n').replaceAll('shop.example', 'shop.localhost'));
 }
 
-const [startService = ''] = blocksOf('1. Start the service');
+const [startService = ''] = blocksOf('production', 'Install the service');
 const startBehindProxy = startService.replace('--domain shop.localhost', '--trust-proxy loopback');
-const [tryRenewal = ''] = blocksOf('2. Try the renewal');
-const [startCaddy = ''] = blocksOf('A proxy in front');
-const [leaveCaddy = '', backToCaddy = ''] = blocksOf('Change over');
-const [startNginx = ''] = blocksOf('nginx instead of Caddy');
-const [check = ''] = blocksOf('3. Check');
-const [addFiles = ''] = blocksOf('4. Add uploads and SQLite');
-const [installPrometheus = '', startPrometheus = ''] = blocksOf('5. Monitor');
-const [reload = '', changeFlag = ''] = blocksOf('Change the configuration');
-const [acceptPushes = '', firstPush = ''] = blocksOf('From a git push to a deploy');
-const [testPushes = ''] = blocksOf('Test each push');
-const [rollBack = ''] = blocksOf('Take a push back');
-const [upgrade = ''] = blocksOf('Upgrade Limpet or Node');
-const [restart = ''] = blocksOf('When a restart is needed');
-const [replaceUnit = ''] = blocksOf('Replace a copied systemd unit');
+const [tryRenewal = ''] = blocksOf('domains', 'Certificate renewal');
+const [startCaddy = ''] = blocksOf('reverse-proxy', 'Caddy');
+const [leaveCaddy = '', backToCaddy = ''] = blocksOf('reverse-proxy', "Switch between Caddy and Limpet's HTTPS");
+const [startNginx = ''] = blocksOf('reverse-proxy', 'nginx');
+const [check = ''] = blocksOf('production', 'Check that it works');
+const [addFiles = ''] = blocksOf('uploads', 'Let your app write files');
+const [installPrometheus = '', startPrometheus = ''] = blocksOf('monitoring', 'Set up Prometheus');
+const [reload = ''] = blocksOf('production', 'Change the configuration');
+const [changeFlag = ''] = blocksOf('production', 'Change a flag');
+const [acceptPushes = '', firstPush = ''] = blocksOf('pushes', 'Set up git deploys');
+const [testPushes = ''] = blocksOf('pushes', 'Test each push');
+const [rollBack = ''] = blocksOf('rollbacks', 'Roll back a git push');
+const [upgrade = ''] = blocksOf('upgrades', 'Upgrade a service');
+const [restart = ''] = blocksOf('upgrades', 'When a restart is needed');
+const [replaceUnit = ''] = blocksOf('upgrades', 'Replace a copied systemd unit');
 
 const trustCertificate = (host: TestHost, file: string): Promise<string> =>
   host.until(`cp ${file} /usr/local/share/ca-certificates/shop.crt\nupdate-ca-certificates`);
@@ -69,14 +68,14 @@ describe('a new machine with --domain', () => {
     await startAuthority(host);
     const installed = await host.run([acceptTerms, ...others].join('\n'));
     expect(installed).toContain(`shop serves on ${site}`);
-    // The test's app has files to write, which step 4 allows.
+    // The test's app has files to write, which --writable allows.
     expect(installed.replace(/^.* read-only for the app\. .*$/m, '')).not.toContain('warning');
     expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
     expect(await host.run(`${tryRenewal} 2>&1`)).toContain('all simulated renewals succeeded');
     expect((await host.run(check)).match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
   });
 
-  test('lets the app save an upload and a row after step 4', async () => {
+  test('lets the app save an upload and a row with --writable', async () => {
     expect(await host.run(`${addFiles} 2>&1`)).not.toContain('warning');
     const put = (path: string): Promise<string> => host.run(`curl -fsS -X PUT -d text ${site}${path}`);
     expect([await put('uploads/a'), await put('rows/a')]).toEqual(['saved', 'saved']);
@@ -141,7 +140,7 @@ describe('a new machine with Caddy', () => {
   test('is monitored, and a drain raises no alert', async () => {
     await host.run(installPrometheus);
     await host.run(`curl -fsS ${site}healthz`);
-    const page = readFileSync(join(repositoryRoot, 'docs/production.md'), 'utf8');
+    const page = readFileSync(join(repositoryRoot, 'docs/monitoring.md'), 'utf8');
     host.write('/etc/prometheus/prometheus.yml', /prometheus\.yml`:\n\n```yaml\n(.*?)```/s.exec(page)?.[1] ?? '');
     await host.until('curl -fsS http://127.0.0.1:9090/-/ready');
     await host.run(`limpet drain n2\n${startPrometheus}`);
@@ -180,7 +179,8 @@ describe('a new machine with Caddy', () => {
       'runuser -u shop -- touch /var/lib/shop/current/index.json\necho 1 >/var/lib/shop/current/index.json',
     );
     await inWork('git commit -q --allow-empty -m again');
-    const [, command = '', address] = /or run: (git push .* '?shop@\[?(.*?)]?:\/.*?)\s*$/m.exec(await push()) ?? [];
+    const refusal = await inWork('! git push production main 2>&1');
+    const [, command = '', address] = /or run: (git push .* '?shop@\[?(.*?)]?:\/.*?)\s*$/m.exec(refusal) ?? [];
     await host.run(`ssh-keyscan ${address} >>~/.ssh/known_hosts`);
     expect(await inWork(`${command} 2>&1`)).toContain('Later pushes leave index.json too');
   });

@@ -11,7 +11,7 @@ import { setupMs, tarballName } from './prepare.ts';
 const host = new TestHost();
 const outside6 = '2001:db8::1';
 const names = ['shop', 'wiki', 'blog', 'docs', 'stats', 'news'];
-const manual = commandBlocks.find(({ heading }) => heading === 'Several apps')?.commands ?? [];
+const manual = commandBlocks.find(({ heading }) => heading === 'Add more apps')?.commands ?? [];
 const [installHaproxy = '', installWiki = '', ...laterSteps] = manual.map((line) => line.replace('.example', '.test'));
 const own = (file: string): string => readFileSync(new URL(file, import.meta.url), 'utf8');
 
@@ -116,7 +116,7 @@ describe('services without a front', () => {
   });
 
   test("the manual's command for PHP serves", async () => {
-    const page = readFileSync(new URL('../../../docs/backends.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../docs/other-languages.md', import.meta.url), 'utf8');
     host.write('/srv/news/public/index.php', '<?php echo 6 * 7;');
     await host.run(install('news', `--as-is '${/For PHP, run `(.*?)`/.exec(page)?.[1]}'`));
     expect(await curl('http://127.0.0.1:8081/')).toBe('42');

@@ -1,6 +1,6 @@
 const parts = 'scripts/checks/parts.ts';
 
-/** The steps of docs/production.md, docs/pushes.md and docs/upgrades.md that change a server. */
+/** The steps of the guides that change a server. */
 const serverSteps = [
   'npx limpet service install app.mjs --nodes 4 --domain shop.example --preset production --compress',
   'limpet service install --writable uploads --writable shop.db',
@@ -40,7 +40,7 @@ const serverSteps = [
   'npx limpet service install app.mjs',
 ];
 
-/** The backup and the restore of docs/production.md. */
+/** The backup and the restore of docs/backups.md. */
 const backupSteps = [
   'apt-get install -y cron sqlite3',
   'apt-get install -y git certbot',
@@ -53,12 +53,12 @@ const backupSteps = [
   'cd /srv/shop && npx limpet service install',
 ];
 
-/** The section "Several apps" of docs/production.md. */
+/** The steps of docs/multiple-apps.md. */
 const siteSteps = [
   'apt-get install -y haproxy && systemctl disable --now haproxy',
   'cd /srv/wiki && npx limpet service install app.mjs --domain wiki.example',
   "cd /srv/blog && npx limpet service install --as-is 'gunicorn --threads 4 -b 127.0.0.1:$PORT blog.wsgi' --domain blog.example",
-  "cd /srv/docs && npm install serve && npx limpet service install --as-is 'serve -l tcp://127.0.0.1:$PORT public' --domain docs.example",
+  'cd /srv/docs && npx limpet service install --static public --domain docs.example',
   'cd /srv/stats && npx limpet service install --upstream main=http://127.0.0.1:3000 --domain stats.example',
   'cd / && limpet status',
   'limpet restart --service blog',
@@ -102,6 +102,11 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/sessions/stores/redis.more.test.ts',
   'npx limpet start app.mjs --nodes 4 --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.1.0/24 --all-machines':
     'test/sessions/stores/two-clusters.long.test.ts',
+};
+
+/** Pages that `test/external/package/page-commands.long.test.ts` skips whole, each with the file that runs all of its commands. */
+export const pagesRanElsewhere: { readonly [page: string]: string } = {
+  'docs/first-server.md': 'test/external/service/first-server.long.test.ts',
 };
 
 /** Commands that no test runs, with the reason. */

@@ -31,8 +31,17 @@ export const commandBlocks: readonly CommandBlock[] = pages.flatMap(({ path, tex
 
 const wordsIn = ([, command = '']: RegExpMatchArray): string => command;
 
-/** Commands in inline code, and in the added lines of diffs. */
-export const inlineCommands: readonly string[] = pages.flatMap(({ text }) => [
+/** The `limpet` commands in blocks marked as `text`. The usage lines of commands.md are no commands. */
+const examplesOf = (path: string, text: string): readonly string[] =>
+  path === 'docs/commands.md'
+    ? []
+    : [...text.matchAll(/^```text\n(.*?)^```$/gms)]
+        .flatMap(([, block = '']) => block.match(/^(?:npx )?limpet [a-z].*/gm) ?? [])
+        .map(withoutComment);
+
+/** Commands that tests parse but do not run: in inline code, in blocks marked as `text`, and in the added lines of diffs. */
+export const inlineCommands: readonly string[] = pages.flatMap(({ path, text }) => [
+  ...examplesOf(path, text),
   ...[...withoutBlocks(text).matchAll(/`((?:npx |npm run |limpet )[^`]+)`/g)].map(wordsIn),
   ...[...text.matchAll(/^\+(limpet .+)$/gm)].map(wordsIn),
 ]);

@@ -95,7 +95,7 @@ export async function assertPortsAreFree(
     const isOuter = [httpPort, httpsPort].includes(portOf(address));
     const isFixed = domainsOf(plan).length > 0 && flag !== '--admin-port';
     const remedy = isFixed
-      ? "put a proxy in front in place of --domain, as in Limpet's docs/production.md"
+      ? "put a proxy in front in place of --domain, as in Limpet's docs/reverse-proxy.md"
       : `choose another ${flag}`;
     const stop = isFixed
       ? `stop it for good, as with systemctl disable --now caddy (ss -ltnp sport = ${portOf(address)} names it)`
