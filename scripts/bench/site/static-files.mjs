@@ -1,5 +1,5 @@
 // What a file costs its server over HTTP/2 with TLS and compression. The sides take turns, and the figures count all their processes.
-// BEFORE=<a built clone> adds that version's --static. SIDES chooses among the names below, and ROUNDS changes the number of rounds.
+// BEFORE=<a built clone> adds that version. CASES and SIDES choose among the names below, and ROUNDS changes the number of rounds.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { brotliDecompressSync, gunzipSync, gzipSync } from 'node:zlib';
 import { nginxArguments, nginxFile, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
 import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
 import { cpuOf, percentile, printTable, startCluster } from '../cluster.mjs';
-import { isSelected } from '../selection.mjs';
+import { isSelected, pick } from '../selection.mjs';
 import { asSiteServer, cert, key, tlsFlags } from '../stacks/proxies.mjs';
 import { ownClone } from '../stacks/setups.mjs';
 
@@ -19,8 +19,8 @@ const rounds = Number(process.env.ROUNDS ?? 7);
 /** They warm the code up, and pay for the best compression. */
 const firstRounds = 4;
 const clients = 4;
-/** A process gives memory back some seconds after its start. */
-const restMs = 15_000;
+/** V8 gives the memory of a start back only after this time. */
+const restMs = 60_000;
 
 function makeFiles() {
   const script = Buffer.concat(
@@ -129,33 +129,69 @@ async function compare(sides, file) {
     return [name, `${times}, ${us.toFixed(0)} µs, ${all.at(-1).kb.toFixed(0)} KB sent`];
   });
   printTable(
-    `${file.name}, ${file.bytes.length / 1_000} KB: the CPU time for a response, as a multiple of nginx's`,
+    `${file.name}, ${file.bytes.length / 1_000} KB: the CPU time for a response, as a multiple of the first side's`,
     rows,
   );
 }
 
+/** Starts the sides, and stops them after `act`. */
+async function withSides(starts, act) {
+  const sides = [];
+  try {
+    for (const [name, start] of starts) sides.push({ name, ...(await start()) });
+    await act(sides);
+  } finally {
+    await Promise.all(sides.map(({ stop }) => stop()));
+  }
+}
+
+const printMemory = (sides, when) =>
+  printTable(
+    `private memory ${when}`,
+    sides.map((side) => [side.name, `${sumOf(side, privateMb).toFixed(0)} MB`]),
+  );
+
+const compareFiles = (folder, files) =>
+  withSides(listSides(folder), async (sides) => {
+    await sleep(restMs);
+    printMemory(sides, 'at rest');
+    for (const file of files) await compare(sides, file);
+    printMemory(sides, 'afterwards');
+  });
+
+/** What the lookup of a file adds to a page of the app. */
+function comparePage(folder, [script]) {
+  const [app, bytes] = [join(folder, 'page.cjs'), script.bytes.subarray(0, 10_000)];
+  const respond = "(_, res) => res.setHeader('content-type', 'text/html').end(page)";
+  writeFileSync(
+    app,
+    `const page = Buffer.from('${bytes.toString('hex')}', 'hex');\nrequire('node:http').createServer(${respond}).listen(process.env.PORT);`,
+  );
+  const start =
+    (clone, ...flags) =>
+    () =>
+      startLimpet(clone, app, ['--nodes', '1', ...flags]);
+  const starts = [
+    ['Limpet', start(ownClone)],
+    ['Limpet beside --static', start(ownClone, '--static', join(folder, 'public'))],
+    ...(process.env.BEFORE?.split(',') ?? []).map((clone) => [`Limpet in ${clone}`, start(clone)]),
+  ];
+  return withSides(starts, (sides) => compare(sides, { name: 'page', bytes, requests: 1_000 }));
+}
+
+const cases = { files: compareFiles, page: comparePage };
+
 export async function benchStaticFiles() {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-static-'));
   const files = makeFiles();
-  const sides = [];
-  const printMemory = (when) =>
-    printTable(
-      `private memory ${when}`,
-      sides.map((side) => [side.name, `${sumOf(side, privateMb).toFixed(0)} MB`]),
-    );
   try {
     mkdirSync(join(folder, 'public'));
     for (const { name, bytes } of files) {
       writeFileSync(join(folder, 'public', name), bytes);
       if (name.endsWith('.js')) writeFileSync(join(folder, 'public', `${name}.gz`), gzipSync(bytes, { level: 9 }));
     }
-    for (const [name, start] of listSides(folder)) sides.push({ name, ...(await start()) });
-    await sleep(restMs);
-    printMemory('at rest');
-    for (const file of files) await compare(sides, file);
-    printMemory('afterwards');
+    for (const name of pick(cases, 'CASES')) await cases[name](folder, files);
   } finally {
-    await Promise.all(sides.map(({ stop }) => stop()));
     rmSync(folder, { recursive: true });
   }
 }
