@@ -185,7 +185,6 @@ describe('the second site', () => {
     await host.run('systemctl kill --kill-whom main -s KILL second');
     await host.until('! limpet status --json | grep isDrained');
     await host.run('limpet service install --adopt-sessions on');
-    visits = 0;
     await expectSession();
   });
 
