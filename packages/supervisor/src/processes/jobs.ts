@@ -12,10 +12,10 @@ import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
 import { backgroundName, backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
 import type { OutputFile } from '../run-directory/output.ts';
-import type { ReleaseJobs } from '../settings/release-jobs.ts';
 import { type ExitStatus, formatExit, type ProcessWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import { jobLaunch } from './launch-specs.ts';
+import type { ReleaseJobs } from './release-jobs.ts';
 
 /** The command begins only when the supervisor has stored the pid, and says so. So no job runs of which the next supervisor knows nothing. */
 const gate = ['/bin/sh', '-c', 'read -r _ && exec "$@" </dev/null', 'limpet'];
