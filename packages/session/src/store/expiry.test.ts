@@ -46,3 +46,11 @@ describe('a request that overlaps with a change of maxAge', () => {
     expect(maxAgeAfter(1_000)).toBe(hourMs);
   });
 });
+
+test.each([8.64e15, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY])(
+  'a cookie of express-session with a maxAge of %d can be sent',
+  (maxAge) => {
+    keepMaxAgeExact(Cookie.prototype);
+    expect(new Cookie({ maxAge }).serialize('sid', 'a')).toMatch(/; Expires=\w+, \d+ \w+ \d{6} /);
+  },
+);
