@@ -51,6 +51,13 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     };
   });
 
+  test('keeps a session that lasts beyond the year 2038', async () => {
+    const lifeMs = 20 * 365 * 24 * 3_600_000;
+    const options = { idleMs: lifeMs, absoluteMs: lifeMs };
+    const id = await begin(await openAnother(options), { n: 1 });
+    expect(await read(await openAnother(options), id)).toEqual({ n: 1 });
+  });
+
   test('tells one of two nodes that change the same attribute at once that it was overtaken', async () => {
     const nodes = [await openAnother(), await openAnother()] as const;
     const id = await begin(nodes[0], { n: 0 });

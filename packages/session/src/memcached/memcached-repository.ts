@@ -17,6 +17,8 @@ import { MemcachedConnection, type MemcachedReply } from './memcached-connection
 const triesMax = 20;
 /** memcached reads an expiry up to this as relative seconds, and a larger one as a Unix time. */
 const relativeSecondsMax = 30 * 86_400;
+/** That Unix time has 32 bits with a sign, and an item with a later one would expire at once. */
+const unixSecondsMax = 2 ** 31 - 1;
 /** memcached's clock has whole seconds, and an item must not expire before its session. */
 const spareMs = 2_000;
 
@@ -148,7 +150,8 @@ export class MemcachedRepository implements RepositoryClient {
     const data = serialize([mark, touchedAt, [...fields].flat()]);
     const lifeMs = Math.max(0, endsAt - Date.now()) + spareMs;
     const seconds = Math.ceil(lifeMs / 1_000);
-    const until = seconds > relativeSecondsMax ? Math.ceil((Date.now() + lifeMs) / 1_000) : seconds;
+    const unixSeconds = Math.min(Math.ceil((Date.now() + lifeMs) / 1_000), unixSecondsMax);
+    const until = seconds > relativeSecondsMax ? unixSeconds : seconds;
     return this.#serverOf(key).ask(`${verb} ${key} 0 ${until} ${data.length}${unique && ` ${unique}`}`, data);
   }
 
