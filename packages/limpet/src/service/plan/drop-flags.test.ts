@@ -57,6 +57,7 @@ describe('an install that names the app', () => {
   test.each([
     ['app.js --nodes 2', 'new.js --nodes 3'],
     ['app.js --domain a.example --writable uploads', 'app.js'],
+    ['app.js --domain a.example --redirect-from www.a.example', 'app.js'],
     ['app.js --port 8000 --host 0.0.0.0', 'app.js --domain a.example'],
     ['app.js --domain a.example', 'app.js --drop-domain a.example'],
     ["app.js --job 'mail: node m.js'", "app.js --job 'mail: node other.js'"],
@@ -102,6 +103,7 @@ describe('--drop', () => {
     ['--drop writable=other', 'finds no such value: the service has --writable up --writable db'],
     ['--drop writable=', 'finds no such value'],
     ['--drop port', 'because --domain sets it'],
+    ['--drop redirect-from', 'or to --drop-domain'],
     ['--drop git', 'is not possible'],
   ])('refuses %s', async (line, why) => {
     expect(await refusalOf(line, await install(`${first} --domain a.example`))).toContain(why);

@@ -59,6 +59,8 @@ function applyDrop({ call, kept }: Remainder<InstalledService>, text: string): R
   if (flag === '--job' && value !== undefined) return typedAs('--drop-job', [value]);
   if (flag === '--domain' && domainsOf(kept).length > 0)
     return typedAs('--drop-domain', value === undefined ? domainsOf(kept) : [value]);
+  if (flag === '--redirect-from' && domainsOf(kept).length > 0)
+    throw refuse('is ambiguous: pass the name to --domain to serve it, or to --drop-domain to remove it');
   if (flag === '--user' && kept.user !== undefined) {
     without([kept.user]);
     return typedAs('--user', [kept.name]);
