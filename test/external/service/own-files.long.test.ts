@@ -76,7 +76,7 @@ describe('an app with files of its own', () => {
       'bytes of /uploads/a',
       'a b',
     ]);
-    expect(await host.run('ls -A /var/lib/blog')).toBe('limpet\nshared');
+    expect(await host.run('ls -A /var/lib/blog')).toBe('closed.json\nlimpet\nshared');
   });
 
   test('keeps its ports from another service, also while it is stopped', async () => {

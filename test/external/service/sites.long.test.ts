@@ -81,7 +81,7 @@ describe('services without a front', () => {
     expect(await host.refusal(install('news'))).toContain('127.0.0.1:8080 belongs to the service shop');
     host.write('/srv/news/limpet.config.yaml', 'app: app.mjs\nport: 8200\n');
     await host.run('limpet service uninstall --service shop');
-    expect(await host.run(install('news', 'app.mjs'))).toMatch(
+    expect(await host.run(install('news', 'app.mjs --drop idle'))).toMatch(
       /serves on 127\.0\.0\.1:8200.*ports {2}--admin-port 9091,/s,
     );
     await host.run(install('shop', 'app.mjs --adopt-sessions on'));
@@ -89,7 +89,7 @@ describe('services without a front', () => {
 
   test('no service gets the Limpet of another', async () => {
     host.write('/srv/bare/app.mjs', own('site.mjs'));
-    const said = await host.refusal('cd /srv/bare\n/srv/shop/node_modules/.bin/limpet service install app.mjs', 2);
+    const said = await host.refusal(`ln -s ../shop/node_modules /srv/bare\n${install('bare', 'app.mjs')}`, 2);
     expect(said).toContain('bare would run the Limpet of the service shop');
   });
 
@@ -146,7 +146,7 @@ describe('the second site', () => {
     // As on a site that takes pushes, the machine's command stays on the former release.
     const pointCommand = (from: string, to: string): Promise<string> =>
       host.run(
-        `sed -i '/^exec\\|"launcher"/s,/srv/${from}/,/srv/${to}/,' /usr/local/bin/limpet /etc/limpet/shop.service.json`,
+        `sed -i --follow-symlinks '/exec /s,/srv/${from}/,/srv/${to}/,g' /usr/local/bin/limpet /etc/limpet/shop.service.json`,
       );
     await host.run(`mkdir /srv/old\ncp -a node_modules /srv/old\nnpm install ./${tarballName}`);
     await pointCommand('shop', 'old');
