@@ -13,6 +13,8 @@ const canonical = (name: string): string => name.toLowerCase().replaceAll('_', '
 
 export const usesTls = ({ client }: Pick<RequestHead, 'client'>): boolean => client.endsWith('https');
 
+const keepsNone = (): boolean => false;
+
 /** Sets and removes headers. An empty value removes one. */
 export class HeaderEdits {
   readonly #names: ReadonlySet<string>;
@@ -28,7 +30,7 @@ export class HeaderEdits {
   }
 
   /** A line for which `isKept` holds stays beside the configured one. */
-  apply(lines: HeaderLines, isKept: (name: string, value: string) => boolean = () => false): HeaderLines {
+  apply(lines: HeaderLines, isKept: (name: string, value: string) => boolean = keepsNone): HeaderLines {
     if (this.#names.size === 0) return lines;
     const { list, names } = lines;
     const kept: string[] = [];
