@@ -314,6 +314,20 @@ describe('behind the front', () => {
     await host.run('certbot renew --cert-name limpet-shop --force-renewal');
   });
 
+  test('a site redirects a name, sends HSTS, and is shown with its domain', async () => {
+    await host.run(
+      install('wiki', "--redirect-from www.wiki.test --response-header 'Strict-Transport-Security: max-age=60'"),
+    );
+    const head = await curl("-i 'https://www.wiki.test/name?a=1'");
+    expect(head).toMatch(/^location: https:\/\/wiki\.test\/name\?a=1\s*$/im);
+    expect(await curl('-i https://wiki.test/name')).toMatch(/^strict-transport-security: max-age=60/im);
+    expect(await host.run('limpet status --service wiki')).toMatch(/^app https:\/\/wiki\.test\s/);
+    expect(await host.run('limpet canary link --to home --service wiki')).toMatch(/^https:\/\/wiki\.test\//);
+    await host.run('systemctl stop wiki.socket wiki');
+    expect(await host.refusal('limpet status --service wiki')).toContain('systemctl start wiki');
+    await host.run('systemctl start wiki');
+  });
+
   test('a record that cannot be read stops each change of the front', async () => {
     await host.run('cp /etc/limpet/blog.service.json ~\necho { >/etc/limpet/blog.service.json');
     for (const command of [install('wiki'), 'limpet service uninstall --service wiki', 'limpet upgrade --service wiki'])
