@@ -272,7 +272,7 @@ describe('an app in a clone on another file system than /var', () => {
     expect(await host.run(`realpath ${state}/current/uploads`)).toBe('/srv/wiki/uploads');
   });
 
-  test('deploys a push after the one that is being built, and skips one that a later push has replaced', async () => {
+  test('refuses the pushes that have waited for one which has changed main, and takes them again', async () => {
     const build = 'touch /dev/shm/building; until test -e /run/built; do sleep 0.1; done';
     const pushes = [app.push(`echo 1 >version\nnpm pkg set scripts.build='${build}'`)];
     await host.until('test -e /dev/shm/building');
@@ -284,9 +284,10 @@ describe('an app in a clone on another file system than /var', () => {
     await host.run('touch /run/built');
     expect(await Promise.all(pushes)).toEqual([
       expect.stringContaining('serves all users'),
-      expect.stringMatching(/This one waits.*a later push has replaced this one/s),
-      expect.stringMatching(/This one waits.*serves all users/s),
+      expect.stringMatching(/This one waits.*another push has changed main.*git has exited with 1/s),
+      expect.stringMatching(/This one waits.*another push has changed main.*git has exited with 1/s),
     ]);
+    expect(await app.push('true')).toContain('serves all users');
     expect(await host.run(`cat ${state}/previous/version ${state}/current/version`)).toBe('1\n3');
   });
 
@@ -379,9 +380,9 @@ describe('a service of 3.0.0 whose pushes get a test', () => {
   });
 
   test('takes no command from a hook that its user has edited, and removes the test on request', async () => {
-    const hook = `${state}/repo.git/hooks/post-receive`;
+    const hook = `${state}/repo.git/hooks/pre-receive`;
     await host.run(`runuser -u tested -- sed -i s/more.sh/other.sh/ ${hook}`);
-    expect(await app.run('limpet service install')).toMatch(/post-receive was changed by hand/);
+    expect(await app.run('limpet service install')).toMatch(/pre-receive was changed by hand/);
     expect(await host.run('cat /etc/limpet/tested.service.json')).not.toContain('other.sh');
     expect(await app.refusal('limpet service install --no-test')).toContain(`the test is set in ${hook}`);
     await app.run(`rm ${hook}\nlimpet service install --no-test`);
@@ -417,9 +418,9 @@ describe('a running service of 0.9.0 whose pushes have a test', () => {
   });
 
   test("keeps the test and its time limit from root's record at the next install", async () => {
-    const hook = '/var/lib/kept/repo.git/hooks/post-receive';
-    await app.run(`rm ${hook}\nlimpet service install`);
-    expect(await host.run(`cat ${hook}`)).toContain('--test-timeout=90000ms');
+    const hooks = '/var/lib/kept/repo.git/hooks';
+    await app.run(`rm ${hooks}/post-receive\nlimpet service install`);
+    expect(await host.run(`cat ${hooks}/pre-receive`)).toContain('--test-timeout=90000ms');
     expect(await app.push('true')).toContain(refused);
     expect(await app.push('rm broken')).toContain('serves all users');
   });
