@@ -77,7 +77,8 @@ test.each(ends)('throws nothing after %s in the middle of an HTTP/2 response', a
 });
 
 test.each([
-  ['frame by frame', 'write', true, [16_384, 16_384, 16_384, 10_848]],
+  ['frame by frame beside other streams', 'write', false, [16_384, 16_384, 16_384, 10_848]],
+  ['at once if its stream is alone', 'write', true, [60_000]],
   ['frame by frame beside other streams', 'writeBorrowed', false, [16_384, 16_384, 16_384, 10_848]],
   ['at once if its stream is alone', 'writeBorrowed', true, [60_000]],
 ] as const)('writes a piece %s, with %s', async (_, method, isAlone, lengths) => {
