@@ -51,4 +51,8 @@ test('each release names its own app, and a push lists the other settings that w
   await push('app: src/next.cjs');
   cluster = await startCluster({ app: null, nodes: 1, folder: site, through, flags: ['--keep-deploy'] });
   expect(await served()).toBe('three top');
+
+  writeHook('', 'pre-receive', 'src/next.cjs');
+  expect(await push('app: src/main.cjs')).toContain('the pushed "app: src/main.cjs" is ignored');
+  expect(await served()).toBe('three top');
 }, 240_000);

@@ -1,5 +1,7 @@
+import { printable } from '@limpet/core';
 import { readConfiguredApp } from '../../base/line/flag-values.ts';
 import type { Service } from '../installed-services.ts';
+import type { PushSite } from './site.ts';
 
 export const namesNoApp = 'has no configuration file with an "app", such as app: server.js in limpet.config.yaml';
 
@@ -20,4 +22,23 @@ export async function readDeployWords(
   const flags = configFlagsOf(service);
   const app = await readConfiguredApp({ flags, folder: release });
   return app === undefined ? null : [app, ...[...flags].map(([flag, [file]]) => `${flag}=${file}`), ...given];
+}
+
+/** A warning if the push changes the `app` of the configuration file although the hook names an app, which then counts. */
+export async function warnOfIgnoredApp(
+  [named = '--']: readonly string[],
+  release: string,
+  { current, service }: PushSite,
+): Promise<string | null> {
+  if (named === '--') return null;
+  const read = (folder: string) => readConfiguredApp({ flags: configFlagsOf(service), folder }).catch(() => undefined);
+  const [before, pushed] = [await read(current), await read(release)];
+  if (pushed === undefined || pushed === before || pushed === named) return null;
+  const remedy =
+    service === undefined
+      ? 'remove that name from the hook'
+      : `run limpet service install --service ${service.name} while the current and the previous release both have "app: ${named}"`;
+  return printable(
+    `warning: the pushed "app: ${pushed}" is ignored, because the hook starts ${named}. To let each release name its app, ${remedy}.`,
+  );
 }
