@@ -130,6 +130,16 @@ describe('git push', () => {
     await sh(`${server} gc -q && ${server} fsck`);
   });
 
+  test('succeeds even if an old release cannot be pruned', async () => {
+    const { at, sh, commit, expectAt } = await makeQuickSite();
+    for (let count = 0; count < 10; count++) write(at(`releases/0-old${count}/error.log`), 'written');
+    // The log belongs in a folder of this name.
+    write(at('left'), '');
+    const one = await commit('one');
+    expect(await sh('git push production main')).toContain('0-old0 could not be pruned');
+    await expectAt(one);
+  });
+
   test('prints each step once', async () => {
     const { at, work, sh, cluster } = await startSite(2);
     // Users move step by step only if the app has sessions.
