@@ -6,7 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { SiteFolder } from '../../testing/site-folder.ts';
-import { decodePath } from './withheld-files.ts';
+import { decodePath, explainPrivateName } from './withheld-files.ts';
 
 let site: SiteFolder;
 beforeEach(() => {
@@ -104,6 +104,18 @@ test('withholds private files, and logs the reason for each', async () => {
   }
   expect(await site.show('/.missing')).toBe('404 lost');
   expect(site.warnings).toEqual([]);
+});
+
+test('withholds copies of private files, archives of the site and logs', () => {
+  const copies = ['.save.1', '.backup', '.bak2', '.bak-20270108', '_old', '-bak', '.old.gz', '.swo', '.tmp', '.copy'];
+  const names = [
+    ...copies.map((ending) => `config.php${ending}`),
+    ...['prod.env.local', 'dump.sql.tar.gz', 'dump.sql.7z', 'db.json.1', 'backup.tgz', 'site-backup-2027-01-08.zip'],
+    ...['ecosystem.config.cjs', 'limpet.config copy.yaml', 'nohup.out', 'logs/access.log.2.gz'],
+  ];
+  expect(names.filter((name) => explainPrivateName(`/${name}`) === null)).toEqual([]);
+  const open = ['backup.html', 'backup-tool-1.2.tar.gz', 'logo.old.png', 'how-old', 'v1.old/a.js', 'a.log.js'];
+  expect(open.filter((name) => explainPrivateName(`/${name}`) !== null)).toEqual([]);
 });
 
 test('serves the files that only resemble private ones', async () => {

@@ -15,18 +15,25 @@ export function decodePath(written: string): string | null {
   }
 }
 
-/** The endings count also if the file is compressed, or a numbered or dated copy. */
-const endingIn = (endings: string): RegExp =>
-  new RegExp(`\\.(?:${endings})(?:-wal|-shm|-journal)?(?:\\.(?:gz|bz2|xz|zst|br|zip|[\\d_-]+))*$`, 'i');
+const archives = 'tar|tgz|gz|bz2|xz|zst|br|zip|7z|rar';
+
+/** The endings count also if the file is compressed, or a numbered or dated copy. `before` is the pattern for what precedes them. */
+const endingIn = (endings: string, before = '\\.'): RegExp =>
+  new RegExp(`${before}(?:${endings})(?:-wal|-shm|-journal)?(?:\\.(?:${archives}|[\\d_-]+))*$`, 'i');
+
+const isBackup = 'its name is that of a backup copy';
 
 const privateNames: readonly (readonly [RegExp, string])[] = [
   [/\/\.(?!well-known\/)/, 'a name in its path begins with a dot'],
   [endingIn('php\\d?|phtml|phar|pyc?|rb'), 'its name is that of a program for a server'],
   [endingIn('sql|dump|db3?|sqlite3?|[lmr]db|nedb|duckdb|realm|aof'), 'its name is that of a database'],
-  [/\/(?:[^/]*[._-])?(?:db|database)\.(?:json|ya?ml)$/i, 'its name is that of a database'],
-  [endingIn('env|key|pem|p8|p12|pfx|jks|keystore|ppk|kdbx'), 'its name is that of a file with keys'],
-  [/(?:\.(?:bak|old|orig|save|swp)|~|\/#[^/]*#)$/i, 'its name is that of a backup copy'],
-  [/\/limpet\.config\.[^/]*$/i, 'it belongs to the configuration'],
+  [endingIn('json|ya?ml', '[/._-](?:db|database)\\.'), 'its name is that of a database'],
+  [endingIn('env(?:\\.local)?|key|pem|p8|p12|pfx|jks|keystore|ppk|kdbx'), 'its name is that of a file with keys'],
+  [endingIn('(?:bak|backup|old|orig|save|copy|tmp|sw[op])[\\d_-]*', '\\.(?:[a-z]+[_-])?'), isBackup],
+  [endingIn(archives, '[/._-]backup[\\d_-]*\\.'), isBackup],
+  [/(?:~|\/#[^/]*#)$/, isBackup],
+  [endingIn('\\.log|/nohup\\.out', ''), 'its name is that of a log'],
+  [/\/(?:limpet|ecosystem)\.config[. ][^/]*$/i, 'it belongs to the configuration'],
   [
     // Some builds put public files into a node_modules further down.
     /^\/node_modules\/|\/(?:(?:package(?:-lock)?|npm-shrinkwrap)\.json|pnpm-(?:lock|workspace)\.yaml|yarn\.lock|bun\.lockb?)$/i,
