@@ -8,7 +8,13 @@ import type { RequestHead } from './request-head.ts';
 type Fields = Readonly<Record<string, string>>;
 
 const linesOf = (fields: Fields): HeaderLines => HeaderLines.ofList(Object.entries(fields).flat());
-const requestOf = (fields: Fields = {}) => ({ client: '192.0.2.1 https', lines: linesOf(fields) }) as RequestHead;
+const requestOf = (fields: Fields = {}) =>
+  ({
+    client: '192.0.2.1 https',
+    lines: linesOf(fields),
+    cookie: fields.Cookie,
+    sessionHeader: fields['X-Session'],
+  }) as RequestHead;
 const ofNode = (configured: Fields, response: Fields, request?: Fields): HeaderLines =>
   new ResponseHeaders(configured).ofNode(linesOf(response), requestOf(request));
 
@@ -23,6 +29,10 @@ describe('a configured Cache-Control', () => {
     [cached, {}, { Cookie: 'a=1' }, 'private, max-age=60'],
     [cached, { 'Cache-Control': 'no-cache' }, { Authorization: 'Bearer 1' }, 'private, no-cache'],
     [cached, { 'Cache-Control': 'public, max-age=1' }, { Cookie: 'a=1' }, cached],
+    [cached, { 'Cache-Control': 'public, max-age=0' }, { Cookie: 'a=1' }, 'private, max-age=60'],
+    [cached, { 'Cache-Control': 'max-age=1' }, { Authorization: 'Bearer 1' }, 'private, max-age=60'],
+    [cached, {}, { 'X-Session': 'id' }, 'private, max-age=60'],
+    ['max-age=0', { 'Cache-Control': 'private, max-age=9' }, {}, 'private, no-cache'],
     ['', { 'Cache-Control': 'max-age=1' }, {}, ''],
     ['', { 'Cache-Control': 'private' }, {}, 'private'],
     ['no-cache', { 'Cache-Control': 'private, max-age=9' }, {}, 'private, no-cache'],
@@ -35,6 +45,19 @@ describe('a configured Cache-Control', () => {
     const headers = new ResponseHeaders({ 'Cache-Control': cached });
     expect(headers.ofUpstream(linesOf({}), requestOf({ Cookie: 'a=1' })).list).toEqual(['Cache-Control', cached]);
   });
+
+  test("keeps an upstream's response to a request with Authorization private", () => {
+    const lines = new ResponseHeaders({ 'Cache-Control': cached }).ofUpstream(
+      linesOf({}),
+      requestOf({ Authorization: 'Bearer 1' }),
+    );
+    expect(lines.list).toEqual(['Cache-Control', 'private, max-age=60']);
+  });
+});
+
+test('a configured header that forbids caching reaches a private response', () => {
+  const lines = ofNode({ Expires: '0', 'X-Accel-Expires': '0' }, { 'Set-Cookie': 'a=1', 'X-Accel-Expires': '600' });
+  expect(lines.list).toEqual(['Set-Cookie', 'a=1', 'Expires', '0', 'X-Accel-Expires', '0']);
 });
 
 test('no configured header lets a shared cache store a private response', async () => {

@@ -1,6 +1,6 @@
 /** Applies `--request-header` and `--response-header`. */
 
-import { type ConfiguredHeaders, directivesOf, forOneUser, isCdnHeader, isForSharedCaches } from '@limpet/core';
+import { type ConfiguredHeaders, directivesOf, forOneUser, isCdnHeader } from '@limpet/core';
 import type { OwnResponse } from './downstream.ts';
 import { HeaderLines } from './header-lines.ts';
 import type { Page } from './page.ts';
@@ -57,12 +57,20 @@ const isOwnPolicy = (name: string): boolean => name === 'content-security-policy
 
 const says = (control: string, pattern: RegExp): boolean => directivesOf(control).some((one) => pattern.test(one));
 const noStore = /^no-store$/i;
+/** Values of Expires and of a CDN's headers. */
+const forbidsSharing = /^(?:no-store|private|0|-1)$/i;
+
+/** `public` alone proves nothing: Express sends every file with `public, max-age=0`, also one that needs a sign-in. */
+const isMeantForAll = (control: string): boolean =>
+  says(control, /^(?:public$|s-maxage=)/i) &&
+  says(control, /^(?:max-age|s-maxage)="?0*[1-9]/i) &&
+  !says(control, /^no-cache$/i);
 
 /** The Cache-Control of a response for one user. `own` is the response's value, and `wanted` is the configured one. */
 function restrictControl(own: string, wanted: string): string {
   if (says(wanted, noStore)) return wanted;
   if (says(own, noStore)) return own;
-  if (says(own, /^private$/i)) return says(wanted, /^no-cache$/i) ? forOneUser(own, true) : own;
+  if (says(own, /^private$/i)) return says(wanted, /^(?:no-cache|max-age=0)$/i) ? forOneUser(own, true) : own;
   return forOneUser(wanted, says(own, /^no-cache$/i));
 }
 
@@ -77,18 +85,20 @@ class ResponseEdits {
   constructor(entries: Entries, isKept: (name: string, value: string) => boolean) {
     const isCaching = ([name]: Entries[number]): boolean => isAboutCaching(canonical(name));
     const isControl = ([name]: Entries[number]): boolean => canonical(name) === 'cache-control';
-    const harmless = entries.filter((entry) => !isCaching(entry) || (!isControl(entry) && says(entry[1], noStore)));
+    const harmless = entries.filter(
+      (entry) => !isCaching(entry) || (!isControl(entry) && says(entry[1], forbidsSharing)),
+    );
     this.#shared = new HeaderEdits(entries);
     this.#private = entries.some(isCaching) ? new HeaderEdits(harmless) : null;
     this.#control = entries.find(isControl)?.[1];
     this.#isKept = isKept;
   }
 
-  /** `asked`: the request's lines, if its credentials make the response private unless that says otherwise. */
-  apply(lines: HeaderLines, asked?: HeaderLines): HeaderLines {
+  /** `hasCredentials`: the response is private unless it says otherwise. */
+  apply(lines: HeaderLines, hasCredentials = false): HeaderLines {
     if (this.#private === null) return this.#shared.apply(lines, this.#isKept);
     const own = lines.all('cache-control').join(', ');
-    const isPersonal = (asked?.has('cookie') || asked?.has('authorization')) && !isForSharedCaches(own);
+    const isPersonal = hasCredentials && !isMeantForAll(own);
     if (!isPersonal && !lines.has('set-cookie') && !says(own, /^(?:private|no-store)(?:$|=)/i))
       return this.#shared.apply(lines, this.#isKept);
     const edited = this.#private.apply(lines, this.#isKept);
@@ -116,13 +126,16 @@ export class ResponseHeaders {
     this.#own = [ownEdits(plain), ownEdits(secure)];
   }
 
+  /** The response to a request with Authorization is private by default (RFC 9111 §3.5). */
   ofUpstream(lines: HeaderLines, request: RequestHead): HeaderLines {
-    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines);
+    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, request.lines.has('authorization'));
   }
 
   /** Most apps do not mark a signed-in user's page as private, because no cache would store it without the configured header. */
   ofNode(lines: HeaderLines, request: RequestHead): HeaderLines {
-    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, request.lines);
+    const { cookie, sessionHeader } = request;
+    const hasCredentials = (cookie ?? sessionHeader) !== undefined || request.lines.has('authorization');
+    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, hasCredentials);
   }
 
   /** For a response that the balancer makes. `lines`: alternating name and value. */
