@@ -27,7 +27,8 @@ async function plan(words: readonly string[], given: Record<string, string>): Pr
 
 test.each([
   [['app.js'], { '--static': '.' }, "contains the app's source"],
-  [['app.js'], { '--static': '/all=/' }, "contains the app's source"],
+  [['app.js'], { '--static': '/all=/' }, 'every file of this machine'],
+  [[], { '--static': '/' }, 'every file of this machine'],
   [['dist/server.js'], { '--static': 'linked' }, "contains the app's source"],
   [['node dist/server.js'], { '--static': 'dist', '--as-is': 'true' }, "contains the app's source"],
   [['gunicorn shop'], { '--static': '.', '--as-is': 'true' }, "contains the app's working directory"],
@@ -49,6 +50,15 @@ test('puts the longest prefix first, and takes a folder with an equals sign', as
     { prefix: '/help', folder: join(folder, 'public') },
     { prefix: '', folder: join(folder, 'a=b') },
   ]);
+});
+
+test('sandboxes a folder of uploads, whatever its prefix is and wherever its symlink leads', async () => {
+  for (const name of ['uploads/avatars', 'media', 'volume']) mkdirSync(join(folder, name), { recursive: true });
+  symlinkSync('volume', join(folder, 'Upload'));
+  const found = await plan(['app.js'], { '--static': 'public,/a=uploads/avatars,/b=Upload,/c=media' });
+  expect(found?.sandboxed.filter((path) => path !== join(site, 'shared'))).toEqual(
+    ['uploads/avatars', 'Upload', 'media'].map((name) => join(folder, name)),
+  );
 });
 
 test("without an app, takes the project's root through its symlink, and withholds Limpet's own files", async () => {

@@ -1,5 +1,5 @@
 import { accessSync, constants, statSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { parseStaticFolder, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import type { AppCommand } from '../../base/app/app-command.ts';
@@ -42,10 +42,15 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
     ...(app === null && { cwd: named(shell.folder) }),
     sandboxed: [
       ...[...paths, app?.release?.link ?? []].flat().flatMap(findSharedFolder),
+      // The balancer sees only the last name of a folder, and only after it has resolved the symlinks.
+      ...folders.flatMap(({ folder }) => (uploadsPattern.test(relative(shell.folder, folder)) ? named(folder) : [])),
       ...findWritablePaths(shell.environment.LIMPET_SERVICE_NAME, paths, app !== null),
     ],
   };
 }
+
+/** Django keeps its uploads in `media`. A folder further below may be a site on a mounted disk. */
+const uploadsPattern = /(?:^|\/)(?:uploads?(?:\/|$)|media$)/i;
 
 const workingDirectory = "the app's working directory";
 
@@ -72,6 +77,8 @@ function listPrivatePaths({ settings, app, configFile }: StaticRequest, cwd: str
 function findProblem(folder: string, privatePaths: readonly PrivatePath[]): string | null {
   const root = realOf(folder);
   if (root === null || !statSync(root).isDirectory()) return `--static names ${folder}, but there is no such folder`;
+  // An unset variable makes this of `--static $DIST/`.
+  if (root === '/') return `--static ${folder} would serve every file of this machine: name the site's folder`;
   if (!attempt(() => accessSync(root, constants.X_OK) ?? true, false))
     return `--static names ${folder}, but Limpet's user may not open that folder`;
   // A symlink in the folder shows that its target belongs there, although the target is not served.
@@ -79,7 +86,7 @@ function findProblem(folder: string, privatePaths: readonly PrivatePath[]): stri
     realOf(path) ?? path,
     join(realOf(dirname(path)) ?? dirname(path), basename(path)),
   ];
-  const exposed = privatePaths.find(({ path }) => root === '/' || placesOf(path).some((one) => isInside(one, root)));
+  const exposed = privatePaths.find(({ path }) => placesOf(path).some((one) => isInside(one, root)));
   return exposed === undefined
     ? null
     : `--static ${folder} contains ${exposed.what}, ${exposed.path}: move the public files to a folder of their own, such as public`;
