@@ -88,7 +88,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm run test:all': '.ci/run',
   'npm run test:all -- backends': '.ci/run',
   ...Object.fromEntries(firstSteps.map((command) => [command, 'test/demo/quick-start.more.test.ts'])),
-  'npm install ./limpet-4.0.0.tgz express express-session': 'test/external/package/package.long.test.ts',
+  'npm install ./limpet-5.0.0.tgz express express-session': 'test/external/package/package.long.test.ts',
   'npx limpet start app.mjs --nodes 4': 'test/external/package/package.long.test.ts',
   "npx limpet start --as-is 'gunicorn -b 127.0.0.1:$PORT shop.wsgi' --preset django --nodes 4":
     'test/external/backends/as-is.long.test.ts',

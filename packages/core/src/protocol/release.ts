@@ -11,7 +11,7 @@ export interface Release {
 }
 
 /** All packages must have this version; a test checks it. */
-export const release: Release = { version: '4.0.0', contract: 3 };
+export const release: Release = { version: '5.0.0', contract: 3 };
 
 /** Releases before 3.0.0 state the same contract, but their processes, and an app's copies of them, need code that this one lacks. */
 export const isSupported = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 3;
