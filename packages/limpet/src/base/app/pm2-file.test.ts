@@ -216,6 +216,13 @@ test.each([
   expect(start('pm2.config.js', `module.exports = { apps: [{ ${app} }] };`)).toContain(`  limpet start ${words}\n`);
 });
 
+test('keeps the schedule of a nightly script that connects to a port', () => {
+  const app = "script: 'backup.js', args: '--port 5432', autorestart: false, cron_restart: '0 3 * * *'";
+  expect(start('pm2.config.js', `module.exports = { apps: [{ ${app} }] };`)).toContain(
+    "  limpet start <file> --nodes 1 --job '0 3 * * * node backup.js --port 5432' --kill-signal SIGINT\n",
+  );
+});
+
 test('takes the port of env_production in YAML, also after an empty line', () => {
   const text =
     'apps:\n  - script: app.js\n    env:\n      PORT: 3000\n    env_production:\n      A: 1\n\n      PORT: 5000\n';

@@ -246,7 +246,7 @@ export function explainPm2File(file: string, folder: string): string | null {
     .map(appOf)
     .filter((app) => app.read('script') !== undefined);
   if (/\.listen\(/.test(text) || (apps.length === 0 && !/^ecosystem\./i.test(basename(file)))) return null;
-  const isOnlySite = apps.length === 1 && (/\bPORT\b/.test(text) || apps[0]?.port !== undefined);
+  const isOnlySite = apps.length === 1 && /\bPORT\b/.test(text);
   const scheduled = isOnlySite ? [] : apps.filter((app) => app.schedule !== undefined);
   const lasting = apps.filter((app) => !scheduled.includes(app));
   const first = lasting[0] ?? appOf(apps.length === 0 ? text : '');
