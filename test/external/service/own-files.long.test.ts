@@ -184,6 +184,19 @@ describe('the data and the secrets of a service', () => {
     expect(await readableBy('nobody', [...files, '/var/lib/diary/current/.env.committed'])).toBe('');
     await app.run('limpet service uninstall');
   });
+
+  test('go to the new user if the service is installed again with another name', async () => {
+    const [draft, secrets] = [appAt(host, '/srv/draft', 8170), ['/srv/draft/.env', '/srv/draft/limpet.config.yaml']];
+    await draft.create();
+    await draft.run(`chmod 644 .env && echo "idle: 1h" >limpet.config.yaml\n${draft.install}`);
+    await draft.run(`limpet service uninstall\n${draft.install} --name journal`);
+    expect(await draft.get('/secret')).toBe('private');
+    expect([await readableBy('journal', secrets), await readableBy('draft', secrets)]).toEqual([
+      secrets.join('\n'),
+      '',
+    ]);
+    await draft.run('limpet service uninstall');
+  });
 });
 
 describe('a service with --git that 0.2.0 has installed', () => {

@@ -2,6 +2,7 @@ import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { walk } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
+import { readServices, stateFolderOf, userOf } from './installed-services.ts';
 import { type Account, asUser, findAccount, tryProgram, tryProgramAs } from './machine.ts';
 import { setAccess } from './root-changes.ts';
 
@@ -30,14 +31,25 @@ export function findClosed(folder: string, account: Account): readonly string[] 
   return closed;
 }
 
+/** Has the mode that an install has set, for each file that it has closed. It outlives an uninstall, and is part of a backup. */
+export const closedListOf = (state: string): string => join(state, 'closed.json');
+
+/** Whether the group is deleted, or has only the user of an uninstalled service, whose install has given it the files that it closed. */
+function isAbandonedGroup(gid: number): boolean {
+  const { isOk, output } = tryProgram(['getent', 'group', String(gid)]);
+  if (!isOk) return true;
+  const [name = '', , , members] = output.trim().split(':');
+  const hasClosedFiles = statOf(closedListOf(stateFolderOf(name))) !== undefined;
+  return members === '' && hasClosedFiles && readServices().every((service) => userOf(service) !== name);
+}
+
 /** Whether the file's group lets somebody in besides the file's owner and the service. */
 const hasOtherReaders = ({ uid, gid, mode }: Stats, former: Account | null): boolean =>
   (mode & 0o070) !== 0 &&
   gid !== 0 &&
   gid !== former?.gid &&
   findAccount(String(uid))?.gid !== gid &&
-  // The group of a service is deleted with its user.
-  tryProgram(['getent', 'group', String(gid)]).isOk;
+  !isAbandonedGroup(gid);
 
 /**
  * Gives the file to the user's group, which may only read it. If other people are in that group, the user becomes the owner instead.

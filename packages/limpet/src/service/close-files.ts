@@ -4,7 +4,7 @@ import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
 import { foldersFrom } from '../base/app/app-file.ts';
 import { formatCommand } from '../base/line/shell-line.ts';
-import { canWrite, may } from './access.ts';
+import { canWrite, closedListOf, may } from './access.ts';
 import { findOwnFiles, isInside, sqliteEndings } from './app-files.ts';
 import { Changes, readPresent, realOf, statOf } from './changes.ts';
 import { looksLikeSqlite } from './file-kinds.ts';
@@ -17,9 +17,6 @@ import { resolveSafely, setAccess } from './root-changes.ts';
 const otherBits = 0o007;
 /** Configuration files that count even if no flag names them. */
 const configPattern = /^(?:\.npmrc|(?:limpet|ecosystem)\.config\..+)$/;
-
-/** Has the mode that an install has set, for each file that it has closed. It outlives an uninstall, and is part of a backup. */
-const closedListOf = (state: string): string => join(state, 'closed.json');
 
 const modeOf = (path: string): number => (statOf(path)?.mode ?? 0) & 0o7777;
 
