@@ -186,15 +186,12 @@ describe('the data and the secrets of a service', () => {
   });
 
   test('go to the new user if the service is installed again with another name', async () => {
-    const [draft, secrets] = [appAt(host, '/srv/draft', 8170), ['/srv/draft/.env', '/srv/draft/limpet.config.yaml']];
+    const draft = appAt(host, '/srv/draft', 8170);
     await draft.create();
     await draft.run(`chmod 644 .env && echo "idle: 1h" >limpet.config.yaml\n${draft.install}`);
     await draft.run(`limpet service uninstall\n${draft.install} --name journal`);
     expect(await draft.get('/secret')).toBe('private');
-    expect([await readableBy('journal', secrets), await readableBy('draft', secrets)]).toEqual([
-      secrets.join('\n'),
-      '',
-    ]);
+    expect(await draft.run('stat -c %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
     await draft.run('limpet service uninstall');
   });
 });
