@@ -62,6 +62,25 @@ describe('git push', () => {
     await expectAt(two);
   });
 
+  test("deploys nothing that the owner's update hook refuses", async () => {
+    const { at, attempt, commit, expectAt, read, sh } = await makeQuickSite();
+    const hook = at('repo.git/hooks/update');
+    write(hook, `#!/bin/sh\necho "$@" >${at('asked')}\n[ "$(git log -1 --format=%s "$3")" != draft ]\n`);
+    await sh(`chmod +x ${hook}`);
+    const draft = await commit('draft');
+    expect((await attempt('git push production main')).code).toBe(1);
+    expect([read('asked'), read('builds')]).toEqual([`refs/heads/main ${'0'.repeat(40)} ${draft}`, '']);
+    const final = await commit('final');
+    await sh('git push production main');
+    const next = await commit('draft');
+    expect(await attempt('git push production main')).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('the update hook has refused it'),
+    });
+    expect([read('asked'), read('builds')]).toEqual([`refs/heads/main ${final} ${next}`, final]);
+    await expectAt(final);
+  });
+
   test('is refused before its build if another push has changed main, even if git is slow to move the branch', async () => {
     const { at, sh, commit, expectAt, read, untilBuilding } = await makeQuickSite();
     const one = await commit('one');

@@ -71,7 +71,8 @@ function findObjection(repository: GitRepository, update: BranchUpdate): string 
   if (!repository.hasHistoryOf(update.commit))
     return 'the repository did not accept shallow clones yet, or the push is incomplete. Push again';
   const deniesForce = repository.run('config', '--type=bool', 'receive.denyNonFastForwards') === 'true';
-  return deniesForce && isForced(repository, update) ? 'receive.denyNonFastForwards forbids a forced push' : null;
+  if (deniesForce && isForced(repository, update)) return 'receive.denyNonFastForwards forbids a forced push';
+  return repository.passesUpdateHook(branch, update.before, update.commit) ? null : 'the update hook has refused it';
 }
 
 /** Prints the line, and resolves with whether git still reads the hook's output. git dies when it notices a lost connection. */

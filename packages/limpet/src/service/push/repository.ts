@@ -55,6 +55,13 @@ export class GitRepository {
     return this.run('rev-list', '--objects', '--quiet', commit, '--not', '--all') !== null;
   }
 
+  /** Whether the owner's update hook, if there is one, lets the branch move. git asks that hook only after the pre-receive hook. */
+  passesUpdateHook(branch: string, before: string | null, commit: string): boolean {
+    const hook = this.run('rev-parse', '--git-path', 'hooks/update') ?? '';
+    const words = ['-c', '[ ! -x "$0" ] || exec "$0" "$@"', hook, branch, before ?? '0'.repeat(commit.length), commit];
+    return spawnSync('/bin/sh', words, { cwd: this.folder, stdio: ['ignore', 'inherit', 'inherit'] }).status === 0;
+  }
+
   /**
    * Links the objects of a push into the repository, as git does after the pre-receive hook. git drops its quarantine folder if the
    * connection is lost, and later pushes need the commit of a release to tell code from data.
