@@ -5,7 +5,7 @@ import { readServices, type Service } from '../installed-services.ts';
 import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
 import type { ServicePlan } from '../service-files.ts';
 import type { StartFlags } from './choose-flags.ts';
-import type { ServiceConfig } from './read-config.ts';
+import type { ServiceConfigs } from './read-config.ts';
 
 const portOptions = [
   { port: 'port', host: 'host' },
@@ -19,13 +19,15 @@ const rootPortMax = 1_023;
 
 /** Returns the flags of the ports that the install has chosen, and the settings with those ports. */
 export async function choosePorts(
-  config: ServiceConfig,
+  { config, served }: Pick<ServiceConfigs, 'config' | 'served'>,
   name: string,
   installed: Service | undefined,
 ): Promise<{ readonly settings: Settings; readonly portFlags: StartFlags }> {
-  const portFlags = await replaceTakenDefaults(config, name, installed);
-  if (!config.isObeyed && installed !== undefined) assertNoNewLowPort(config, name);
-  const { settings } = config;
+  const portFlags = await replaceTakenDefaults(served, name, installed);
+  // Only the file in the app's folder can be the owner's choice, because the releases outlast an uninstall.
+  const chosen = config.isObeyed || installed === undefined ? [config.settings.port, config.settings.redirectPort] : [];
+  assertNoNewLowPort(served, [...chosen, ...addressesOfSocket(name).map(portOf)]);
+  const { settings } = served;
   const port = Number(portFlags['--port'] ?? settings.port);
   const adminPort = Number(portFlags['--admin-port'] ?? settings.adminPort);
   return { settings: { ...settings, port, adminPort }, portFlags };
@@ -57,11 +59,10 @@ async function replaceTakenDefaults(
 }
 
 /** Only root may open these ports, so the app must not get one by changing its configuration file. */
-function assertNoNewLowPort({ settings, origins }: ResolvedOptions, name: string): void {
-  const present = addressesOfSocket(name).map(portOf);
+function assertNoNewLowPort({ settings, origins }: ResolvedOptions, allowed: readonly (number | null)[]): void {
   for (const option of ['port', 'redirectPort'] as const) {
     const port = settings[option];
-    if (origins[option] === 'file' && port !== null && port > 0 && port <= rootPortMax && !present.includes(port))
+    if (origins[option] === 'file' && port !== null && port > 0 && port <= rootPortMax && !allowed.includes(port))
       throw usageError(
         `the configuration file asks for port ${port}, which only root may open, and the app may have chosen that: confirm it with ${flagOf(option)} ${port}`,
       );

@@ -42,8 +42,8 @@ export async function planService(typed: Invocation, recorded: InstalledService 
   const node = chooseNode(call, installed);
   const account = findPresentAccount(place.name, user, installed);
   const configs = await readConfigs(call, asked.flags, place, account, node);
-  const { config, served } = configs;
-  const { settings, portFlags } = await choosePorts(served, place.name, installed);
+  const { config } = configs;
+  const { settings, portFlags } = await choosePorts(configs, place.name, installed);
   const start = { ...chooseApp(former?.start ?? call, configs), flags: { ...asked.flags, ...portFlags } };
   assertNoPassword(start.flags);
   assertFitsReleases(call, place, start, settings);
