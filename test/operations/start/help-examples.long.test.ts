@@ -54,6 +54,7 @@ function exampleFolder(): ReturnType<typeof readersFolder> {
   const made = readersFolder();
   const write = (name: string, text: string): void => writeFileSync(join(made.folder, name), text);
   mkdirSync(join(made.folder, 'release'));
+  write('dist/index.html', 'page');
   for (const name of ['app.ts', 'release/app.js']) write(name, `import ${JSON.stringify(counterApp)};\n`);
   symlinkSync('release', join(made.folder, 'current'));
   write('worker.js', 'setInterval(() => {}, 1e6);\n');
@@ -122,13 +123,13 @@ test.each(lines.filter(needsOwnCluster))('%s succeeds', async (line) => (await s
 function startAs(line: string, { folder, path }: ReturnType<typeof readersFolder>): Promise<SpawnedCluster> {
   const env = { PATH: path, LIMPET_PORT: '0', LIMPET_ADMIN_PORT: '0', LIMPET_LOG: 'json' };
   const through = () => ['bash', '-c', `exec ${line.replace(/--port \d+/, '--port 0')}`];
-  const nodes = line.includes('--upstream') ? 0 : Number(/--nodes (\d+)/.exec(line)?.[1] ?? 1);
+  const nodes = /^limpet start --(?:upstream|static) /.test(line) ? 0 : Number(/--nodes (\d+)/.exec(line)?.[1] ?? 1);
   return startCluster({ folder, nodes: nodes === 1 ? 'default' : nodes, env, through });
 }
 
 test.each(lines.filter(isStart))('%s serves', async (line) => {
   const cluster = await startAs(line.replaceAll(/http:\/\/[\d.:]+/g, await startUpstream()), exampleFolder());
-  expect((await fetch(`${cluster.url}/api/me`)).status).toBe(200);
+  expect((await fetch(`${cluster.url}/api/me`, { headers: { accept: 'text/html' } })).status).toBe(200);
   expect(await cluster.stop()).toBe(0);
 });
 

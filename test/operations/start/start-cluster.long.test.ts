@@ -49,7 +49,7 @@ test('startCluster throws all problems at once, prints nothing, and listens to n
         'LIMPET_OPTIONS',
         expect.stringMatching(/"prot" in the options of startCluster: did you mean port.*\n.*"nodes"/),
       ],
-      ['LIMPET_OPTIONS', expect.stringContaining('give app, upstream or pools')],
+      ['LIMPET_OPTIONS', expect.stringContaining('give app, static, upstream or pools')],
       ['LIMPET_APP_FILE', expect.stringContaining('none.mjs')],
       ['LIMPET_ALL_NODES_FAILED', expect.stringContaining('no database')],
     ],
