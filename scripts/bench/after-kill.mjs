@@ -6,7 +6,7 @@ import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { stopProcess } from '../../packages/limpet/dist/drill/compare/server.js';
+import { stopProcess } from '../../packages/drill/dist/compare/server.js';
 import { countOpenFiles, cpuOf, exchange, ms, percentile, printTable, steadyLoad } from './cluster.mjs';
 import { copyOtherBuilds, isSelected } from './selection.mjs';
 import { BrowserAgent, requestsPerVisit } from './site/browser.mjs';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createFirstRankTest, createRank, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
 import { createSessionIdGenerator, LogEngine, SessionLog } from '@limpet/session-log';
-import { processPace } from '@limpet/transport';
+import { processPace } from '@limpet/system';
 
 const key = sipKey(new Uint8Array(16).fill(3));
 

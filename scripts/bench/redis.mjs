@@ -1,6 +1,6 @@
 // A Redis for the benches that compare with one.
 import { execFileSync } from 'node:child_process';
-import { missingProgram, redisSocket, startRedis as start } from '../../packages/limpet/dist/drill/compare/server.js';
+import { missingProgram, redisSocket, startRedis as start } from '../../packages/drill/dist/compare/server.js';
 
 /** A redis-server of its own, by its Unix socket; null: there is none on this machine. Without `appendOnly`, it keeps nothing on disk. */
 export async function startRedis({ appendOnly = false } = {}) {

@@ -1,6 +1,6 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { lowerHelperPriority } from '../../packages/transport/dist/process/thread-priority.js';
+import { lowerHelperPriority } from '../../packages/system/dist/thread-priority.js';
 import { setWorkerFlags } from '../../packages/worker/dist/process/node-settings.js';
 import { startEngine, viewOf, write } from './engine.mjs';
 import { watchPauses } from './loop-pauses.mjs';

@@ -1,6 +1,6 @@
-import { formatTable } from '../../packages/limpet/src/base/terminal/layout.ts';
-import { drawPanels } from '../../packages/limpet/src/drill/compare/chart.ts';
-import type { Machine } from '../../packages/limpet/src/drill/compare/usage.ts';
+import { formatTable } from '../../packages/cli-base/src/terminal/layout.ts';
+import { drawPanels } from '../../packages/drill/src/compare/chart.ts';
+import type { Machine } from '../../packages/drill/src/compare/usage.ts';
 import { expectMost } from '../../test/sim/placement/chance.ts';
 import type { Costs } from '../../test/sim/placement/costs.ts';
 import type { Movement, Spread } from '../../test/sim/placement/spread.ts';

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { describeMachine } from '../../packages/limpet/src/drill/compare/usage.ts';
+import { describeMachine } from '../../packages/drill/src/compare/usage.ts';
 import { type Costs, measureCosts, measureTableEntry } from '../../test/sim/placement/costs.ts';
 import { type Spread, spreadSessions } from '../../test/sim/placement/spread.ts';
 import { drawChart, formatReport, formatTables } from './simulate-report.ts';

@@ -18,13 +18,13 @@ const bundle = join(face, 'bundle');
 
 /** The entry points of processes and threads, by their name in the bundle. */
 const started = {
-  cli: 'limpet/dist/cli/cli.js',
+  cli: 'cli/dist/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
-  relay: 'limpet/dist/relay/main.js',
-  'test-runner': 'limpet/dist/base/deploy-test/runner-main.js',
+  relay: 'relay/dist/main.js',
+  'test-runner': 'cli-base/dist/deploy-test/runner-main.js',
   'trial-compile': 'worker/dist/trial/compile-main.js',
-  'drill-app': 'limpet/dist/drill/app.js',
-  'baseline-node': 'limpet/dist/drill/compare/baseline-node.js',
+  'drill-app': 'drill/dist/app.js',
+  'baseline-node': 'drill/dist/compare/baseline-node.js',
 };
 /** The entry points that apps import. */
 const { exports } = JSON.parse(readFileSync(join(face, 'package.json'), 'utf8'));

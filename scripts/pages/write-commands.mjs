@@ -1,9 +1,9 @@
 // Writes docs/commands.md from the help of the commands; test/repository/commands-page.test.ts compares.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { commandGroups } from '../../packages/cli/dist/cli.js';
+import { sessionIdAdvice } from '../../packages/cli-base/dist/line/flag-values.js';
 import { flagOf, optionNames } from '../../packages/config/dist/options/options.js';
-import { sessionIdAdvice } from '../../packages/limpet/dist/base/line/flag-values.js';
-import { commandGroups } from '../../packages/limpet/dist/cli/cli.js';
 import { cell, code } from './markdown-text.mjs';
 
 /** For a command that a guide describes, the page has only the summary of the help, and this link. */

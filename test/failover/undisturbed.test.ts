@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readOpenFilesMax } from '@limpet/transport';
+import { readOpenFilesMax } from '@limpet/system';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { commands } from '../../packages/limpet/src/cli/cli.ts';
+import { commands } from '../../packages/cli/src/cli.ts';
 // @ts-expect-error: a script without types
 import { commandsPage } from '../../scripts/pages/write-commands.mjs';
 

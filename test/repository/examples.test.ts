@@ -1,7 +1,7 @@
 import { flagOf, optionNames, options } from '@limpet/config';
 import { describe, expect, test } from 'vitest';
-import { parseCommand } from '../../packages/limpet/src/base/line/shell-line.ts';
-import { commands, readCommandLine } from '../../packages/limpet/src/cli/cli.ts';
+import { commands, readCommandLine } from '../../packages/cli/src/cli.ts';
+import { parseCommand } from '../../packages/cli-base/src/line/shell-line.ts';
 import { anchorsOf } from './markdown.ts';
 import { readSource } from './source-text.ts';
 import { isTest, readTree, repositoryRoot } from './tree.ts';

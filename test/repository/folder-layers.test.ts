@@ -21,7 +21,6 @@ const foldersByPackage = {
     ],
     ...['compression', 'proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
   ],
-  limpet: ['package-files.ts', 'base', 'relay', 'drill', 'service', 'cli', 'library'],
 };
 
 test.each(Object.entries(foldersByPackage))('the folders of %s import downwards only', (name, folders) => {

@@ -5,16 +5,22 @@ import { isCode, isTest, type SourceFile } from './tree.ts';
 /** What each package may import of the others. Balancer and worker meet only in core. */
 export const layers: { readonly [name: string]: readonly string[] } = {
   core: [],
-  transport: ['core'],
-  config: ['core', 'transport'],
+  system: ['core'],
+  transport: ['core', 'system'],
+  config: ['core', 'system', 'transport'],
   session: ['core'],
-  'session-log': ['core', 'transport', 'session'],
-  balancer: ['core', 'transport', 'config'],
-  worker: ['core', 'transport', 'config', 'session', 'session-log'],
-  supervisor: ['core', 'transport', 'config', 'session-log'],
+  'session-log': ['core', 'system', 'transport', 'session'],
+  balancer: ['core', 'system', 'transport', 'config'],
+  worker: ['core', 'system', 'transport', 'config', 'session', 'session-log'],
+  supervisor: ['core', 'system', 'transport', 'config', 'session-log'],
   // Of the supervisor, types only: a page in a browser runs nothing of it.
   dashboard: ['core', 'supervisor'],
-  limpet: ['core', 'transport', 'config', 'session', 'balancer', 'worker', 'supervisor', 'dashboard'],
+  'cli-base': ['core', 'system', 'config', 'supervisor'],
+  relay: ['core', 'system', 'balancer', 'worker'],
+  drill: ['core', 'system', 'session', 'worker', 'supervisor', 'cli-base'],
+  service: ['core', 'system', 'config', 'balancer', 'worker', 'supervisor', 'cli-base'],
+  cli: ['core', 'system', 'config', 'session', 'balancer', 'worker', 'supervisor', 'cli-base', 'drill', 'service'],
+  limpet: ['core', 'config', 'session', 'worker', 'supervisor', 'cli-base', 'cli'],
   demo: ['limpet'],
 };
 

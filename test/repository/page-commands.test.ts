@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { readCommandLine } from '../../packages/cli/src/cli.ts';
 import { resolveOptions } from '../../packages/config/src/options/resolve-options.ts';
-import { readCommandLine } from '../../packages/limpet/src/cli/cli.ts';
 import { parseOptions } from '../sim/options.ts';
 import { commandBlocks, inlineCommands, splitCommands } from '../support/docs/page-commands.ts';
 import { pagesRanElsewhere, ranElsewhere, ranNowhere } from '../support/docs/page-commands-elsewhere.ts';

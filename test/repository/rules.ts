@@ -14,7 +14,7 @@ const linesMax = 600;
 const forbiddenNames = /(?:^|\/)(?:utils?|helpers?|common|misc|shared)\.[cm]?[jt]s$/;
 // Programs, and what tests start as programs; never a library.
 const mayPrint =
-  /^(?:packages\/(?:limpet|demo)\/|packages\/[^/]+\/(?:fixtures|testing)\/|scripts\/|test\/(?:fixtures|apps)\/)/;
+  /^(?:packages\/(?:cli|cli-base|relay|drill|service|limpet|demo)\/|packages\/[^/]+\/(?:fixtures|testing)\/|scripts\/|test\/(?:fixtures|apps)\/)/;
 const onlyOrSkip = /\b(?:describe|suite|test|it|bench)(?:\s*\.\s*\w+)*\s*\.\s*(?:only|skip|todo)\b/;
 
 /** A title in the source whose strings are numbered marks: the first argument of `test`, or of what `test.each` returns. */
@@ -36,7 +36,11 @@ function breachesInCode({ path, text }: SourceFile): readonly Breach[] {
   const lines = text.split('\n').length - 1;
   if (lines > linesMax) breaches.push({ rule: 'length', file: path, what: `${lines} lines, more than ${linesMax}` });
   if (/\bconsole\s*\./.test(code) && !mayPrint.test(path)) {
-    breaches.push({ rule: 'console', file: path, what: 'prints with console: only limpet, demo, scripts may' });
+    breaches.push({
+      rule: 'console',
+      file: path,
+      what: 'prints with console: only commands, the demo and scripts may',
+    });
   }
   const focused = onlyOrSkip.exec(code);
   if (focused) breaches.push({ rule: 'only-skip', file: path, what: `leaves tests out: ${focused[0]}` });

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
-import { closeHighDescriptor } from '@limpet/transport';
-import { enableCompileCache, loadBuiltins } from '@limpet/transport/compile-cache';
+import { closeHighDescriptor } from '@limpet/system';
+import { enableCompileCache, loadBuiltins } from '@limpet/system/compile-cache';
 import { type BalancerIdentity, parseIdentity } from './launch.ts';
 import { PortHolder } from './port-holder.ts';
 

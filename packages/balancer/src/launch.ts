@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { assertStarter, type FromSupervisor, type ToSupervisor } from '@limpet/core';
-import { listenFd, planDescriptors, redirectFd, restoreNonBlocking, type SocketHandle } from '@limpet/transport';
+import { listenFd, planDescriptors, redirectFd, restoreNonBlocking, type SocketHandle } from '@limpet/system';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
 export interface BalancerIdentity {

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import type { Welcome } from '@limpet/config';
-import { listenFd, redirectFd, SupervisorLink } from '@limpet/transport';
+import { listenFd, redirectFd } from '@limpet/system';
+import { SupervisorLink } from '@limpet/transport';
 import { type BalancerIdentity, spawnSibling } from './launch.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import type { HttpListener } from './listener/http-listener.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
 import type { NodeConnectionTable } from './upstream/upstream-connections.ts';

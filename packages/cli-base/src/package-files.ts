@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
 
-const own = (path: string): string => fileURLToPath(new URL(`../${path}`, import.meta.url));
+const own = (path: string): string => fileURLToPath(new URL(`../../limpet/${path}`, import.meta.url));
 
-/** These paths hold both in a clone and in an installed package. */
+/** These paths start at `packages/limpet`, and hold both in a clone and in an installed package. */
 export const packageFiles = {
   manifest: own('../../package.json'),
   dashboard: own('../dashboard/dist/'),

@@ -1,26 +1,26 @@
 import { existsSync } from 'node:fs';
+import { ownInstallation } from '@limpet/cli-base/app/installation';
+import { findSecondTest, openTestRunner } from '@limpet/cli-base/deploy-test/test-runner';
+import { parseArguments, withoutFlag } from '@limpet/cli-base/line/arguments';
+import type { Command, ExitCode, Invocation } from '@limpet/cli-base/line/command';
+import { clientOptions, connect, knownFlags, serviceFlag, usageError } from '@limpet/cli-base/line/command';
+import { type CommandGroups, formatCommandHelp, formatHelp } from '@limpet/cli-base/line/help';
+import { adviseCommand, adviseWord } from '@limpet/cli-base/line/other-spellings';
+import { formatError, openScreen, printableLines, type Screen } from '@limpet/cli-base/terminal/screen';
+import { count } from '@limpet/cli-base/terminal/units';
 import { attempt, type ErrorCode, LimpetError } from '@limpet/core';
-import { ownInstallation } from '../base/app/installation.ts';
-import { findSecondTest, openTestRunner } from '../base/deploy-test/test-runner.ts';
-import { parseArguments, withoutFlag } from '../base/line/arguments.ts';
-import type { Command, ExitCode, Invocation } from '../base/line/command.ts';
-import { clientOptions, connect, knownFlags, serviceFlag, usageError } from '../base/line/command.ts';
-import { type CommandGroups, formatCommandHelp, formatHelp } from '../base/line/help.ts';
-import { adviseCommand, adviseWord } from '../base/line/other-spellings.ts';
-import { formatError, openScreen, printableLines, type Screen } from '../base/terminal/screen.ts';
-import { count } from '../base/terminal/units.ts';
 import {
   findAppTarget,
   findCheckTarget,
   findClusterTarget,
   searchCluster,
   type Target,
-} from '../service/find-target.ts';
-import { readServices } from '../service/installed-services.ts';
-import { yieldToGlobalLimpet } from '../service/launcher.ts';
-import { becomeUser } from '../service/machine.ts';
-import { runAsUser } from '../service/run-as-user.ts';
-import { stepFlag } from '../service/upgrade/upgrade-steps.ts';
+} from '@limpet/service/find-target';
+import { readServices } from '@limpet/service/installed-services';
+import { yieldToGlobalLimpet } from '@limpet/service/launcher';
+import { becomeUser } from '@limpet/service/machine';
+import { runAsUser } from '@limpet/service/run-as-user';
+import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';

@@ -3,9 +3,9 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { LimpetError } from '@limpet/core';
 import { askCluster, type Status, stopOrphans } from '@limpet/supervisor';
-import { packageFiles } from '../package-files.ts';
 import { waitUntil } from './closed-loop.ts';
 import { endpointVariable } from './endpoint.ts';
 

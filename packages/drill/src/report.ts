@@ -1,5 +1,5 @@
-import { formatMarkdownTable } from '../base/terminal/layout.ts';
-import { count, formatWhole as whole } from '../base/terminal/units.ts';
+import { formatMarkdownTable } from '@limpet/cli-base/terminal/layout';
+import { count, formatWhole as whole } from '@limpet/cli-base/terminal/units';
 import type { Percentiles } from './counters.ts';
 import { faultTable } from './fault-kinds.ts';
 import type { FaultRecord } from './faults.ts';

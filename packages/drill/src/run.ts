@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '@limpet/cli-base/terminal/units';
 import { LimpetError } from '@limpet/core';
-import { messageOf } from '../base/terminal/units.ts';
 import { DrillClient } from './client.ts';
 import { DrillCluster } from './cluster.ts';
 import { DrillCounters } from './counters.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { platform } from '@limpet/system';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
 import { isAccepted, type Listener, readListeners, readOpenFiles } from './listeners.ts';
 

@@ -1,5 +1,5 @@
 import { type KillSignal, LimpetError } from '@limpet/core';
-import { groupMarkName, ShellCommand } from '@limpet/transport';
+import { groupMarkName, ShellCommand } from '@limpet/system';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
 
 /** An app that takes longer to end is named as the cause of the wait. */

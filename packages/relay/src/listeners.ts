@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { readProcLink, readProcList, readTcpSockets, type TcpSocket } from '@limpet/transport';
+import { readProcLink, readProcList, readTcpSockets, type TcpSocket } from '@limpet/system';
 
 /** A TCP socket of this machine that listens. */
 export interface Listener {

@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { messageOf } from '../base/terminal/units.ts';
+import { messageOf } from '@limpet/cli-base/terminal/units';
 import { keepUser, runProgram } from './machine.ts';
 
 /** Describes the path itself, also if it is a link. Undefined if nothing is there. */

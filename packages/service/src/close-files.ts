@@ -1,9 +1,9 @@
 import { readdirSync, type Stats } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
-import { foldersFrom } from '../base/app/app-file.ts';
-import { formatCommand } from '../base/line/shell-line.ts';
 import { canWrite, closedListOf, may } from './access.ts';
 import { findOwnFiles, isInside, sqliteEndings } from './app-files.ts';
 import { Changes, readPresent, realOf, statOf } from './changes.ts';

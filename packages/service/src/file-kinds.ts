@@ -1,6 +1,6 @@
 import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-import { foldersFrom } from '../base/app/app-file.ts';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { statOf } from './changes.ts';
 import { isNextFile } from './next-output.ts';
 

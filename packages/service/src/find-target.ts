@@ -1,5 +1,7 @@
 import { existsSync, lstatSync, type Stats, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { clientOptions, findRunDir, type Invocation, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import {
   describeUntrusted,
   findConfigFiles,
@@ -10,8 +12,6 @@ import {
   resolveOptions,
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
-import { foldersFrom } from '../base/app/app-file.ts';
-import { clientOptions, findRunDir, type Invocation, serviceFlag, usageError } from '../base/line/command.ts';
 import {
   findServiceAt,
   isInOtherApp,

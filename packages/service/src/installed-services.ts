@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { commandWords } from '@limpet/cli-base/app/as-is';
+import type { TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
+import type { Invocation } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findConfigFiles, findUntrusted, flagOf, storedNames } from '@limpet/config';
-import { foldersFrom } from '../base/app/app-file.ts';
-import { commandWords } from '../base/app/as-is.ts';
-import type { TestCommand } from '../base/deploy-test/test-runner.ts';
-import type { Invocation } from '../base/line/command.ts';
-import { formatCommand } from '../base/line/shell-line.ts';
 import { serviceError } from './machine.ts';
 
 /** What `limpet service install` was asked for. Its units have its name. */

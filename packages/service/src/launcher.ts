@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { findUntrusted } from '@limpet/config';
 import { release } from '@limpet/core';
-import { formatCommand } from '../base/line/shell-line.ts';
-import { packageFiles } from '../package-files.ts';
 import { Changes, readPresent, realOf, statOf, writeWhole } from './changes.ts';
 import { expectedGlobalLimpet, findGlobalLimpet, isExposed, isNewer, versionOf } from './copies/global-install.ts';
 import {

@@ -1,8 +1,8 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { messageOf } from '@limpet/cli-base/terminal/units';
 import { LimpetError } from '@limpet/core';
-import { formatCommand } from '../base/line/shell-line.ts';
-import { messageOf } from '../base/terminal/units.ts';
 
 export interface Account {
   readonly uid: number;

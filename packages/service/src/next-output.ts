@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
-import { foldersFrom } from '../base/app/app-file.ts';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
 
 /* Knows the files that Next.js makes. They belong to one build, so they are never data, and releases never share them. */
 

@@ -1,8 +1,8 @@
 import { readdirSync, readlinkSync, rmdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { printable } from '@limpet/core';
-import { formatCommand } from '../base/line/shell-line.ts';
 import { canWrite, findClosed, giveTo, letRead, may } from './access.ts';
 import {
   envFilePattern,

@@ -19,8 +19,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findUntrusted } from '@limpet/config';
-import { foldersFrom } from '../base/app/app-file.ts';
 import { type Changes, statOf } from './changes.ts';
 import { type Account, asUser, runProgram, serviceError } from './machine.ts';
 

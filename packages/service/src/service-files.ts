@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { formatCommand } from '../base/line/shell-line.ts';
-import { packageFiles } from '../package-files.ts';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { formatRenewalHook, renewalHookOf } from './https/certbot-files.ts';
 import { domainsOf } from './https/domains.ts';
 import {

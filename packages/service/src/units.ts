@@ -1,5 +1,5 @@
 import { existsSync, readlinkSync } from 'node:fs';
-import { parseJsonLine } from '../base/terminal/log-entries.ts';
+import { parseJsonLine } from '@limpet/cli-base/terminal/log-entries';
 import { runProgram, serviceError, tryProgram } from './machine.ts';
 
 const journalLines = 40;

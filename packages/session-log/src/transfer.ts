@@ -6,7 +6,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { loadStores, type RepositoryEngine } from '@limpet/session';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import type { CopyReport, SessionFilter } from './files/copy-logs.ts';
 import { readLiveSessions, writeSessions } from './files/whole-logs.ts';
 

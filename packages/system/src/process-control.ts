@@ -1,7 +1,11 @@
+/** Finds out whether a process still lives, and signals it. */
+
 import { execFile, spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { attempt } from '@limpet/core';
-import { allPids, isDead, parseProcStat, platform, readProcStat } from '@limpet/transport';
-import { namesIn, readText } from './files.ts';
+import { platform } from './platform.ts';
+import { allPids, isDead, parseProcStat, readProcStat } from './proc.ts';
+import { readOrNull } from './resources.ts';
 
 /** The start time of a living process; null when there is none under that pid. */
 export function startTimeOf(pid: number): string | null {
@@ -42,13 +46,15 @@ const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
 /** Calls `act` while no thread runs in the process groups of these leaders. A group whose leader was stopped before stays stopped. */
 export function whilePaused(leaders: readonly number[], act: () => void): void {
-  const isHalted = (path: string): boolean => /^[TtZXx]/.test(parseProcStat(readText(path))?.state ?? 'X');
+  const isHalted = (path: string): boolean => /^[TtZXx]/.test(parseProcStat(readOrNull(path) ?? '')?.state ?? 'X');
   const running = leaders.filter((pid) => !/^t/i.test(readProcStat(pid)?.state ?? ''));
   const members =
     running.length === 0 ? [] : allPids().filter((pid) => running.includes(readProcStat(pid)?.group ?? 0));
   const haveHalted = (): boolean =>
     members.every((pid) =>
-      namesIn(`/proc/${pid}/task`).every((thread) => isHalted(`/proc/${pid}/task/${thread}/stat`)),
+      attempt(() => readdirSync(`/proc/${pid}/task`), []).every((thread) =>
+        isHalted(`/proc/${pid}/task/${thread}/stat`),
+      ),
     );
   for (const pid of running) sendSignal(-pid, 'SIGSTOP');
   try {
@@ -78,4 +84,4 @@ export const sendSignal = (pid: number, signal: NodeJS.Signals): void =>
   void attempt(() => process.kill(pid, signal), false);
 
 /** The kernel's id of this boot of the machine, or null if it has none. Pids and start times are unique only within one boot. */
-export const bootId = (): string | null => readText('/proc/sys/kernel/random/boot_id').trim() || null;
+export const bootId = (): string | null => readOrNull('/proc/sys/kernel/random/boot_id')?.trim() || null;

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 
-const built = new URL('../../dist/process/thread-priority.js', import.meta.url).href;
+const built = new URL('../dist/thread-priority.js', import.meta.url).href;
 
 /** Counts the lowered threads, among those that Node has at its start and among those that libuv adds for a hash. */
 const script = `

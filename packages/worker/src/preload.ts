@@ -3,7 +3,7 @@
  * main thread reads the worker's identity, and removes it from the environment before the app starts.
  */
 import { isMainThread } from 'node:worker_threads';
-import { compileEagerly, enableCompileCache, loadBuiltins } from '@limpet/transport/compile-cache';
+import { compileEagerly, enableCompileCache, loadBuiltins } from '@limpet/system/compile-cache';
 import { consumeIdentity } from './control/identity.ts';
 import { hideFlags, markMainModule, setWorkerFlags } from './process/node-settings.ts';
 

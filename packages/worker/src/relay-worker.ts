@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Welcome } from '@limpet/config';
 import type { KillSignal, LimpetError } from '@limpet/core';
-import type { ProcessGroup } from '@limpet/transport';
-import { enableCompileCache } from '@limpet/transport/compile-cache';
+import type { ProcessGroup } from '@limpet/system';
+import { enableCompileCache } from '@limpet/system/compile-cache';
 import { consumeIdentity } from './control/identity.ts';
 import { withNextCache } from './next/command-variables.ts';
 

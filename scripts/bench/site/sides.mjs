@@ -1,8 +1,8 @@
 // A site with HTTPS as docs/production.md sets it up, and the peer with the same duties: TLS 1.3, HTTP/2, compression and an access log.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { nginxArguments, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
-import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
+import { nginxArguments, startServer } from '../../../packages/drill/dist/compare/server.js';
+import { childrenOf } from '../../../packages/drill/dist/compare/usage.js';
 import { exchange } from '../cluster.mjs';
 import { peerSettings, syncFlags } from '../settings.mjs';
 import { startFront } from '../stacks/front.mjs';

@@ -5,8 +5,8 @@ import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { nginxArguments, nginxFile, startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
-import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
+import { nginxArguments, nginxFile, startServer } from '../../../packages/drill/dist/compare/server.js';
+import { childrenOf } from '../../../packages/drill/dist/compare/usage.js';
 import { cpuOf, percentile, printTable, residentMb, startCluster } from '../cluster.mjs';
 
 const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));

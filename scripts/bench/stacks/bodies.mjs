@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { WebSocket } from 'ws';
-import { startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
+import { startServer } from '../../../packages/drill/dist/compare/server.js';
 import { cpuOf, percentile, printTable, residentMb, startCluster } from '../cluster.mjs';
 import { startFront } from './front.mjs';
 import { startNginx, tlsFlags } from './proxies.mjs';

@@ -1,8 +1,8 @@
 // Starts HAProxy as the front of several sites, with the configuration that `limpet service install` writes.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { startServer } from '../../../packages/limpet/dist/drill/compare/server.js';
-import { formatFrontConfig, frontSocket } from '../../../packages/limpet/dist/service/front/front-files.js';
+import { startServer } from '../../../packages/drill/dist/compare/server.js';
+import { formatFrontConfig, frontSocket } from '../../../packages/service/dist/front/front-files.js';
 
 /** `url`: of a cluster with `--behind-front`. The front gets a port on loopback in place of 443, and a Unix socket in place of 80. */
 export async function startFront(url, domain) {

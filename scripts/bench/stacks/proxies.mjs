@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { keptOpen, nginxArguments, nginxFile } from '../../../packages/limpet/dist/drill/compare/server.js';
-import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
+import { keptOpen, nginxArguments, nginxFile } from '../../../packages/drill/dist/compare/server.js';
+import { childrenOf } from '../../../packages/drill/dist/compare/usage.js';
 import { exchange } from '../cluster.mjs';
 
 const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));

@@ -4,8 +4,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { missingProgram } from '../../../packages/limpet/dist/drill/compare/server.js';
-import { childrenOf } from '../../../packages/limpet/dist/drill/compare/usage.js';
+import { missingProgram } from '../../../packages/drill/dist/compare/server.js';
+import { childrenOf } from '../../../packages/drill/dist/compare/usage.js';
 import { reservePort } from '../../../packages/session/testing/ports.ts';
 import { temporaryFolder } from '../../../test/support/cluster.ts';
 import { isRunning, killAll } from '../../../test/support/processes.ts';

@@ -1,6 +1,6 @@
 // Users who click at a steady rate, whatever serves them, and what they see of it.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CookieJar, DrillClient } from '../../../packages/limpet/dist/drill/client.js';
+import { CookieJar, DrillClient } from '../../../packages/drill/dist/client.js';
 
 /** One in this many clicks is a write. */
 const writeEvery = 4;

@@ -4,7 +4,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { helperNiceness } from '../../../packages/transport/src/process/thread-priority.ts';
+import { helperNiceness } from '../../../packages/system/src/thread-priority.ts';
 import {
   drawRequest,
   type Response,

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commands } from '../../../packages/limpet/src/cli/cli.ts';
+import { commands } from '../../../packages/cli/src/cli.ts';
 import { appAt } from './app.ts';
 import { TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';

@@ -1,7 +1,7 @@
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { platform } from '@limpet/transport';
+import { platform } from '@limpet/system';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { eventOf, killSupervisor, startAgain } from '../../support/takeover.ts';

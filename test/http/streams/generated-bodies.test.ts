@@ -15,7 +15,7 @@ import { type ByteSink, lender } from '../../../packages/balancer/src/connection
 import { ResponseReader } from '../../../packages/balancer/src/upstream/response-reader.ts';
 import { TestCluster } from '../../../packages/balancer/testing/harness.ts';
 import { poolOf, TestUpstream } from '../../../packages/balancer/testing/test-upstream.ts';
-import { Relay } from '../../../packages/limpet/src/relay/relay.ts';
+import { Relay } from '../../../packages/relay/src/relay.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { connectHttp2, http2Welcome } from '../rig/http2-rig.ts';
 

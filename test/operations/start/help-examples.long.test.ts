@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { commands } from '../../../packages/limpet/src/cli/cli.ts';
+import { commands } from '../../../packages/cli/src/cli.ts';
 import { Client } from '../../support/client.ts';
 import { counterApp, type SpawnedCluster, startCluster } from '../../support/cluster.ts';
 import { runCommand, runLimpet } from '../../support/command.ts';

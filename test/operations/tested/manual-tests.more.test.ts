@@ -32,7 +32,7 @@ const curlCommandsOf = (page: string): readonly string[] =>
   readFileSync(join(repositoryRoot, page), 'utf8').match(/(?<=--test ')curl [^']+/g) ?? [`echo ${page} has no curl`];
 
 describe("the manual's test stops a broken app and passes a sound one", () => {
-  const pages = ['README.md', 'docs/deploys.md', 'docs/pushes.md', 'packages/limpet/src/cli/commands/deploy.ts'];
+  const pages = ['README.md', 'docs/deploys.md', 'docs/pushes.md', 'packages/cli/src/commands/deploy.ts'];
   test.each([...new Set(pages.flatMap(curlCommandsOf))])('with %s', expectRightVerdicts);
 
   test('with Vitest', async () => {

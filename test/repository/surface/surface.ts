@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { errorTable } from '@limpet/core';
+import { commands, exitCodeOf } from '../../../packages/cli/src/cli.ts';
+import { knownFlags } from '../../../packages/cli-base/src/line/command.ts';
 import { environmentOf, flagOf, optionNames, options } from '../../../packages/config/src/options/options.ts';
-import { knownFlags } from '../../../packages/limpet/src/base/line/command.ts';
-import { commands, exitCodeOf } from '../../../packages/limpet/src/cli/cli.ts';
 import { formatSamples, metrics, typeOf } from '../../../packages/supervisor/src/cluster/admin/prometheus.ts';
 import { routes } from '../../../packages/supervisor/src/cluster/admin/routes.ts';
 import { everything } from '../../support/metrics-table.ts';
@@ -92,11 +92,11 @@ export function describeSurface(): ReadonlyMap<string, readonly string[]> {
     metrics: describeMetrics(),
     'log-events': [
       ...types.describeType(supervisor, 'ClusterEvent'),
-      ...types.describeType('packages/limpet/dist/cli/output/cluster-log.d.ts', 'StartFacts', '{ready}'),
+      ...types.describeType('packages/cli/dist/output/cluster-log.d.ts', 'StartFacts', '{ready}'),
     ],
     'access-log': types.describeType('packages/balancer/dist/telemetry/access-log.d.ts', 'AccessLogEntry'),
     errors: describeErrors(),
-    'exit-codes': types.describeType('packages/limpet/dist/base/line/command.d.ts', 'ExitCode', 'exit code'),
+    'exit-codes': types.describeType('packages/cli-base/dist/line/command.d.ts', 'ExitCode', 'exit code'),
   };
   types.close();
   return new Map(Object.entries(parts).map(([name, lines]) => [name, [...new Set(lines)].sort()]));

@@ -18,7 +18,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Repository } from '@limpet/core';
-import { clockZeroNow } from '@limpet/transport';
+import { clockZeroNow } from '@limpet/system';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { startMemcached, startRedis, type TestServer } from '../../../packages/session/testing/server.ts';

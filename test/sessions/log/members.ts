@@ -14,7 +14,7 @@ import {
   type View,
 } from '@limpet/core';
 import { createSessionIdGenerator, LogEngine, SessionLog } from '@limpet/session-log';
-import { processPace } from '@limpet/transport';
+import { processPace } from '@limpet/system';
 
 const key = sipKey(randomBytes(16));
 export const rank = createRank(key);

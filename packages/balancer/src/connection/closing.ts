@@ -1,7 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { afterInput } from '@limpet/transport';
+import { afterInput } from '@limpet/system';
 import { idleSlackMs, lingerMs } from '../limits/limits.ts';
 import { runGuarded } from './exceptions.ts';
 

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isSafe } from '@limpet/core';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import { liveBodyMs } from '../limits/limits.ts';
 import type { RequestTurn } from '../proxy/handle-request.ts';
 

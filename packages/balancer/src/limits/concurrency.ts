@@ -1,5 +1,5 @@
 import { type Member, planRetries, type SessionId, type View } from '@limpet/core';
-import { InputTimeout, isOutOfFiles } from '@limpet/transport';
+import { InputTimeout, isOutOfFiles } from '@limpet/system';
 import { SessionPlace } from '../rules/session-place.ts';
 import { quarantineMax, retriesWaitingMax } from './limits.ts';
 

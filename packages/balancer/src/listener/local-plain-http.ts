@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import { takeListeners } from '../connection/take-listeners.ts';
 import { addressOf, isLoopback } from '../http/addresses.ts';
 import { handshakeMs } from '../limits/limits.ts';

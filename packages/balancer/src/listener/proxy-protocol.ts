@@ -1,6 +1,6 @@
 import type { Server, Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import { type ProxiedClient, setProxiedClient } from '../connection/proxied-client.ts';
 import { takeListeners } from '../connection/take-listeners.ts';
 import { plainAddress } from '../http/addresses.ts';

@@ -1,6 +1,6 @@
 import type { ClientLimits } from '@limpet/config';
 import type { LimitRefusal } from '@limpet/core';
-import { processPace, writeLog } from '@limpet/transport';
+import { processPace, writeLog } from '@limpet/system';
 import pino from 'pino';
 
 /** The balancer's own log. It must never contain a cookie, a session id or bytes of a request. */

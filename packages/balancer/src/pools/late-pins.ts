@@ -1,5 +1,5 @@
 import { failureTime, type PinTable } from '@limpet/core';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 
 /** Requests that may wait at a time. When there are more, a client is making ids up, and further ones do not wait. */
 const waitingMax = 1_000;

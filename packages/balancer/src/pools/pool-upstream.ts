@@ -10,7 +10,7 @@ import {
   upstreamSocketOf,
   usersReportedMax,
 } from '@limpet/core';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import { tagOf } from '../affinity/pin-cookie.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { isLocalExhaustion } from '../limits/concurrency.ts';

@@ -1,7 +1,8 @@
 import { createSecureContext } from 'node:tls';
 import type { PoolPlan } from '@limpet/config';
 import type { PinTable, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
-import { InputTimeout, trustOf } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
+import { trustOf } from '@limpet/transport';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { poolWaitingMax } from '../limits/limits.ts';

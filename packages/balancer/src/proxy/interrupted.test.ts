@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Death, nodeIdAt } from '@limpet/core';
-import { processPace } from '@limpet/transport';
+import { processPace } from '@limpet/system';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { get, raw, TestCluster, type TestWorker, until, type WorkerHandler } from '../../testing/harness.ts';
 import { promptCloseMs, quarantineWaitMs } from '../limits/limits.ts';

@@ -1,5 +1,5 @@
 import { assert, explainConnectFailure, type UpstreamCandidate, type UpstreamChoice, unreachable } from '@limpet/core';
-import { processPace } from '@limpet/transport';
+import { processPace } from '@limpet/system';
 import { AffinityResolver } from '../affinity/affinity-resolver.ts';
 import { openOf } from '../affinity/choose-upstream.ts';
 import { openingBytes } from '../affinity/connection-ids.ts';

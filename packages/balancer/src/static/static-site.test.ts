@@ -5,7 +5,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { brotliDecompressSync } from 'node:zlib';
 import { attempt } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { platform } from '@limpet/system';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { until, type WorkerHandler } from '../../testing/harness.ts';
 import { SiteFolder } from '../../testing/site-folder.ts';

@@ -8,7 +8,7 @@ import {
   type SessionId,
   type UserLoad,
 } from '@limpet/core';
-import { every, processPace } from '@limpet/transport';
+import { every, processPace } from '@limpet/system';
 import type { Downstream } from '../http/downstream.ts';
 import type { RoutedRequest } from '../state/routed-request.ts';
 

@@ -1,6 +1,6 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
 import { guardEvents } from '../connection/exceptions.ts';
 import { countGarbage } from '../connection/garbage.ts';

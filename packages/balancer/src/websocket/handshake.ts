@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { type ClientRequest, type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import httpProxy from 'http-proxy';
 import { probeClient } from '../connection/client-probes.ts';
 import { closeWhenQuiet, lingeringClose, serveHalfClosed } from '../connection/closing.ts';

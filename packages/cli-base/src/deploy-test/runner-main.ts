@@ -2,7 +2,7 @@
 
 import { Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { ShellCommand } from '@limpet/transport';
+import { ShellCommand } from '@limpet/system';
 
 /** From SIGTERM to SIGKILL. */
 const endMs = 2_000;

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { duration } from '@limpet/config';
-import { packageFiles } from '../../package-files.ts';
 import { flag, type Invocation, usageError } from '../line/command.ts';
 import { readFlag } from '../line/flag-values.ts';
+import { packageFiles } from '../package-files.ts';
 
 /*
  * The runner is a process that runs the command of `--test` as the caller. It starts before Limpet gives up root's rights, and its link may

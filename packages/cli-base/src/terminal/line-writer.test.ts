@@ -18,7 +18,7 @@ test('writes many lines in order', async () => {
   rmSync(folder, { recursive: true });
 });
 
-const built = JSON.stringify(new URL('../../../dist/base/terminal/line-writer.js', import.meta.url).href);
+const built = JSON.stringify(new URL('../../dist/terminal/line-writer.js', import.meta.url).href);
 
 test('does not throw when the reader has gone', () => {
   const program = `
@@ -29,7 +29,7 @@ test('does not throw when the reader has gone', () => {
     writer.write('more\\n');
     await writer.flush();
     process.exitCode = 7;`;
-  const file = fileURLToPath(new URL('../../../package.json', import.meta.url));
+  const file = fileURLToPath(new URL('../../../limpet/package.json', import.meta.url));
   const shell = 'exec 3>&1; { "$0" --input-type=module -e "$1"; echo "code $?" >&3; } | true';
   const { stdout } = spawnSync('sh', ['-c', shell, process.execPath, program], {
     encoding: 'utf8',

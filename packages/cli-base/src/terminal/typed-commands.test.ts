@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { withTypedCommands } from './typed-commands.ts';
 
-const inClone = (path: string): string => fileURLToPath(new URL(`../../../../../${path}`, import.meta.url));
+const inClone = (path: string): string => fileURLToPath(new URL(`../../../../${path}`, import.meta.url));
 const message = 'limpet 0.9.0 runs: `limpet stop` ends it, or `limpet undrain n1`';
 const npm = { PATH: inClone('node_modules/.bin'), npm_package_json: inClone('package.json') };
 

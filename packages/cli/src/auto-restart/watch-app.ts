@@ -2,11 +2,11 @@ import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, extname, join, relative } from 'node:path';
+import { findPackageFolder } from '@limpet/cli-base/app/app-file';
+import { count, messageOf } from '@limpet/cli-base/terminal/units';
 import type { Settings } from '@limpet/config';
 import { attempt, type LoadedFile, loadedFilesName } from '@limpet/core';
 import type { Cluster } from '@limpet/supervisor';
-import { findPackageFolder } from '../../base/app/app-file.ts';
-import { count, messageOf } from '../../base/terminal/units.ts';
 import { FileWatch, isSettings, readLoadedFiles } from './file-watch.ts';
 
 /** Maximum files checked. A build changes hundreds, but its compiler has already checked them. */

@@ -1,5 +1,3 @@
-import { duration, whole } from '@limpet/config';
-import { verdicts } from '@limpet/core';
 import {
   type Ask,
   clientCommand,
@@ -10,9 +8,11 @@ import {
   jsonFlag,
   printResult,
   usageError,
-} from '../../base/line/command.ts';
-import { readDestination, readFlag, readPercent, readVersion, versionFlags } from '../../base/line/flag-values.ts';
-import { runToCompletion } from '../../base/line/long-running-command.ts';
+} from '@limpet/cli-base/line/command';
+import { readDestination, readFlag, readPercent, readVersion, versionFlags } from '@limpet/cli-base/line/flag-values';
+import { runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { duration, whole } from '@limpet/config';
+import { verdicts } from '@limpet/core';
 import { formatPoolVersions, formatVersions } from '../output/format-pools.ts';
 import { runDeploy } from './deploy.ts';
 

@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { basename, dirname, extname, join } from 'node:path';
+import type { Command, Invocation } from '@limpet/cli-base/line/command';
+import { flag, jsonFlag } from '@limpet/cli-base/line/command';
 import type { OptionName } from '@limpet/config';
 import { loadSettings } from '@limpet/config';
 import { didYouMean, shellWord } from '@limpet/core';
-import type { Command, Invocation } from '../../base/line/command.ts';
-import { flag, jsonFlag } from '../../base/line/command.ts';
-import type { ComparePlan } from '../../drill/compare/run.ts';
-import { type BenchmarkSetup, rowNames } from '../../drill/compare/setup.ts';
+import type { ComparePlan } from '@limpet/drill/compare/run';
+import { type BenchmarkSetup, rowNames } from '@limpet/drill/compare/setup';
 import {
   chooseNodes,
   describeNumbers,
@@ -87,8 +87,8 @@ export const compare: Command = {
       ...passOn(call, passedOn),
       ...(resolved.origins.nodes === 'default' ? ['--nodes', String(nodes)] : []),
     ];
-    const { storeSetups } = await import('../../drill/compare/store-setups.ts');
-    const { baselineSetups } = await import('../../drill/compare/baseline-setups.ts');
+    const { storeSetups } = await import('@limpet/drill/compare/store-setups');
+    const { baselineSetups } = await import('@limpet/drill/compare/baseline-setups');
     const all = [
       ...(await storeSetups({ app, appArguments: call.rest, flags })),
       ...baselineSetups({ nodes, folder: call.folder, app: call.words[0] ?? null }),
@@ -104,9 +104,9 @@ async function runAndReport(
   setups: readonly BenchmarkSetup[],
   plan: ComparePlan,
 ): Promise<0 | 1> {
-  const { describeMachine } = await import('../../drill/compare/usage.ts');
-  const { compareAll } = await import('../../drill/compare/run.ts');
-  const { drawReport, formatMarkdown, formatReport } = await import('../../drill/compare/report.ts');
+  const { describeMachine } = await import('@limpet/drill/compare/usage');
+  const { compareAll } = await import('@limpet/drill/compare/run');
+  const { drawReport, formatMarkdown, formatReport } = await import('@limpet/drill/compare/report');
   const isJson = call.flags.has('--json');
   const interrupted = interruption();
   const onProgress = (line: string): void => {

@@ -1,5 +1,5 @@
+import { type Command, clientOptions, serviceFlag, takesService, usageError } from '@limpet/cli-base/line/command';
 import { flagOf, optionNames, options } from '@limpet/config';
-import { type Command, clientOptions, serviceFlag, takesService, usageError } from '../../base/line/command.ts';
 
 /** `commands` is a function because the list includes this command. */
 export const completionOf = (commands: () => readonly Command[]): Command => ({

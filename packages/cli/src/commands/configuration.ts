@@ -1,3 +1,7 @@
+import { resolveApp } from '@limpet/cli-base/app/app-command';
+import { chooseInstallation, ownInstallation } from '@limpet/cli-base/app/installation';
+import { type Command, flag, jsonFlag, withAppOfFile } from '@limpet/cli-base/line/command';
+import { formatTable } from '@limpet/cli-base/terminal/layout';
 import {
   commonOptions,
   findAppProblems,
@@ -12,11 +16,7 @@ import {
   type Settings,
   tlsPairs,
 } from '@limpet/config';
-import { resolveApp } from '../../base/app/app-command.ts';
-import { chooseInstallation, ownInstallation } from '../../base/app/installation.ts';
-import { type Command, flag, jsonFlag, withAppOfFile } from '../../base/line/command.ts';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
+import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';
 import { findStartProblems } from '../start/plan-start.ts';
 import { planStatic } from '../start/plan-static.ts';

@@ -1,9 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
+import { clientCommand, findRunDir, flag, type Invocation } from '@limpet/cli-base/line/command';
+import { readNode } from '@limpet/cli-base/line/flag-values';
+import { printableLines } from '@limpet/cli-base/terminal/screen';
 import { internalPrefix } from '@limpet/core';
-import { clientCommand, findRunDir, flag, type Invocation } from '../../base/line/command.ts';
-import { readNode } from '../../base/line/flag-values.ts';
-import { printableLines } from '../../base/terminal/screen.ts';
 
 export const curl = clientCommand({
   name: 'curl',

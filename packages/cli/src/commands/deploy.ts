@@ -1,11 +1,11 @@
+import { readTestCommand, testTimeoutFlag } from '@limpet/cli-base/deploy-test/test-runner';
+import { clientCommand, connect, type ExitCode, flag, type Invocation, jsonFlag } from '@limpet/cli-base/line/command';
+import { noTrialFlag, readFlag, readVersion, versionFlags } from '@limpet/cli-base/line/flag-values';
+import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
 import { duration, options, whole } from '@limpet/config';
 import { deployDefaults, verdicts } from '@limpet/core';
 import type { QueryBody, QueryResult, Status, VersionStatus } from '@limpet/supervisor';
-import { readTestCommand, testTimeoutFlag } from '../../base/deploy-test/test-runner.ts';
-import { clientCommand, connect, type ExitCode, flag, type Invocation, jsonFlag } from '../../base/line/command.ts';
-import { noTrialFlag, readFlag, readVersion, versionFlags } from '../../base/line/flag-values.ts';
-import { describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
-import { count, formatAge, ms } from '../../base/terminal/units.ts';
 import { describeCanaries, describeFailures, describeRefusals, isPush } from '../output/deploy-notes.ts';
 
 type RolloutStage = NonNullable<NonNullable<Status['rollout']>['stage']>;
@@ -65,7 +65,7 @@ export async function runDeploy(call: Invocation, canary: string | null): Promis
   }
   if (test !== undefined && runner !== undefined) {
     // It is imported late, because only a test needs http-proxy.
-    const { testVersion } = await import('../../base/deploy-test/test-version.ts');
+    const { testVersion } = await import('@limpet/cli-base/deploy-test/test-version');
     const tested = await testVersion(call, body, { ...test, runner });
     if (tested === null) return 1;
     // The link to the release may have changed during the test.

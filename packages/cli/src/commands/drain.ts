@@ -1,8 +1,8 @@
+import { clientCommand, flag, jsonFlag } from '@limpet/cli-base/line/command';
+import { findUpstream, readFlag, readTarget } from '@limpet/cli-base/line/flag-values';
+import { describeLeaving, describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { duration } from '@limpet/config';
 import { verdicts } from '@limpet/core';
-import { clientCommand, flag, jsonFlag } from '../../base/line/command.ts';
-import { findUpstream, readFlag, readTarget } from '../../base/line/flag-values.ts';
-import { describeLeaving, describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
 import { describeDrain } from '../output/format-pools.ts';
 import { drainJob, findJob, undrainJob } from './jobs.ts';
 

@@ -1,4 +1,6 @@
 import { writeFileSync } from 'node:fs';
+import type { Command, Invocation } from '@limpet/cli-base/line/command';
+import { flag, jsonFlag } from '@limpet/cli-base/line/command';
 import {
   flagOf,
   formatDuration,
@@ -9,10 +11,8 @@ import {
   type Settings,
 } from '@limpet/config';
 import { didYouMean } from '@limpet/core';
-import type { Command, Invocation } from '../../base/line/command.ts';
-import { flag, jsonFlag } from '../../base/line/command.ts';
-import { type FaultKind, faultKinds, faultTable } from '../../drill/fault-kinds.ts';
-import { idleMsFor, type SessionTimeouts } from '../../drill/session-registry.ts';
+import { type FaultKind, faultKinds, faultTable } from '@limpet/drill/fault-kinds';
+import { idleMsFor, type SessionTimeouts } from '@limpet/drill/session-registry';
 import {
   chooseNodes,
   describeNumbers,
@@ -162,11 +162,11 @@ function planTimeouts({ idle, absolute, deadline }: Settings, origin: OptionOrig
 async function runAndReport(
   call: Invocation,
   file: string | null,
-  plan: import('../../drill/run.ts').DrillPlan,
+  plan: import('@limpet/drill/run').DrillPlan,
 ): Promise<0 | 1> {
-  const { runDrill } = await import('../../drill/run.ts');
-  const { describeDrill } = await import('../../drill/figures.ts');
-  const { formatMarkdown, formatProgress, formatReport } = await import('../../drill/report.ts');
+  const { runDrill } = await import('@limpet/drill/run');
+  const { describeDrill } = await import('@limpet/drill/figures');
+  const { formatMarkdown, formatProgress, formatReport } = await import('@limpet/drill/report');
   const isJson = call.flags.has('--json');
   const onFault = (...progress: Parameters<typeof formatProgress>): void => {
     if (!isJson) call.screen.err(formatProgress(...progress));

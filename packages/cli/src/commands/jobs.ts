@@ -1,10 +1,10 @@
 /** What `restart`, `kill`, `drain` and `undrain` do when they name a job. */
 
+import { connect, type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { findUpstream } from '@limpet/cli-base/line/flag-values';
+import { runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { LimpetError, parseNodeId } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
-import { connect, type Invocation, usageError } from '../../base/line/command.ts';
-import { findUpstream } from '../../base/line/flag-values.ts';
-import { runToCompletion } from '../../base/line/long-running-command.ts';
 
 const jobIn = ({ jobs = [] }: Status, name: string) => jobs.find(({ id }) => id === name);
 

@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { duration } from '@limpet/config';
-import { didYouMean, LimpetError } from '@limpet/core';
-import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '../../base/line/command.ts';
-import { adviseWord } from '../../base/line/other-spellings.ts';
+import { clientCommand, findRunDir, flag, type Invocation, jsonFlag, usageError } from '@limpet/cli-base/line/command';
+import { adviseWord } from '@limpet/cli-base/line/other-spellings';
 import {
   formatOutputEntry,
   type OutputEntry,
   parseJsonLine,
   parseOutputEntry,
-} from '../../base/terminal/log-entries.ts';
+} from '@limpet/cli-base/terminal/log-entries';
+import { duration } from '@limpet/config';
+import { didYouMean, LimpetError } from '@limpet/core';
 
 /** Polling interval for `-f`. */
 const pollMs = 100;

@@ -1,8 +1,8 @@
+import { clientCommand, connect, jsonFlag, usageError } from '@limpet/cli-base/line/command';
+import { readDestination, readSecretArgument, readTarget, sessionIdAdvice } from '@limpet/cli-base/line/flag-values';
+import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { count } from '@limpet/cli-base/terminal/units';
 import { verdicts } from '@limpet/core';
-import { clientCommand, connect, jsonFlag, usageError } from '../../base/line/command.ts';
-import { readDestination, readSecretArgument, readTarget, sessionIdAdvice } from '../../base/line/flag-values.ts';
-import { describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
-import { count } from '../../base/terminal/units.ts';
 
 export const scale = clientCommand({
   name: 'scale',

@@ -1,11 +1,11 @@
+import { clientCommand, connect, findRunDir, jsonFlag, printResult } from '@limpet/cli-base/line/command';
+import { noTrialFlag, readNode } from '@limpet/cli-base/line/flag-values';
+import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { adviseWord } from '@limpet/cli-base/line/other-spellings';
+import { count } from '@limpet/cli-base/terminal/units';
 import { findFailedMainNode, verdicts } from '@limpet/core';
+import { findUpgradeWarnings } from '@limpet/service/upgrade-advice';
 import type { Status } from '@limpet/supervisor';
-import { clientCommand, connect, findRunDir, jsonFlag, printResult } from '../../base/line/command.ts';
-import { noTrialFlag, readNode } from '../../base/line/flag-values.ts';
-import { describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
-import { adviseWord } from '../../base/line/other-spellings.ts';
-import { count } from '../../base/terminal/units.ts';
-import { findUpgradeWarnings } from '../../service/upgrade-advice.ts';
 import { formatReload, isLeftSetting } from '../output/format-events.ts';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';
 import { findJob, restartJob } from './jobs.ts';

@@ -1,7 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { LimpetError, verdicts } from '@limpet/core';
-import { foldersFrom } from '../../base/app/app-file.ts';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import {
   clientCommand,
   connect,
@@ -11,16 +10,17 @@ import {
   jsonFlag,
   printResult,
   usageError,
-} from '../../base/line/command.ts';
-import { runToCompletion } from '../../base/line/long-running-command.ts';
-import { realOf } from '../../service/changes.ts';
-import { readServices, stateFolderOf } from '../../service/installed-services.ts';
-import { serviceError } from '../../service/machine.ts';
-import { hasMigrated, staysMigrated } from '../../service/push/migration.ts';
-import { describeRelease, restorePrevious } from '../../service/push/previous-release.ts';
-import { commitOf } from '../../service/push/release-record.ts';
-import { GitRepository } from '../../service/push/repository.ts';
-import { PushSite } from '../../service/push/site.ts';
+} from '@limpet/cli-base/line/command';
+import { runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { LimpetError, verdicts } from '@limpet/core';
+import { realOf } from '@limpet/service/changes';
+import { readServices, stateFolderOf } from '@limpet/service/installed-services';
+import { serviceError } from '@limpet/service/machine';
+import { hasMigrated, staysMigrated } from '@limpet/service/push/migration';
+import { describeRelease, restorePrevious } from '@limpet/service/push/previous-release';
+import { commitOf } from '@limpet/service/push/release-record';
+import { GitRepository } from '@limpet/service/push/repository';
+import { PushSite } from '@limpet/service/push/site';
 import { listUnapplied } from '../output/release-settings.ts';
 import { describeWait } from './deploy.ts';
 

@@ -1,22 +1,22 @@
 import { resolve } from 'node:path';
+import { commandWords } from '@limpet/cli-base/app/as-is';
+import { scriptEndingPattern } from '@limpet/cli-base/line/arguments';
+import { clientCommand, findRunDir, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { LimpetError, shellWord } from '@limpet/core';
-import type { QueryResult } from '@limpet/supervisor';
-import { createMark, groupMarkName, ShellCommand } from '@limpet/transport';
-import { commandWords } from '../../base/app/as-is.ts';
-import { scriptEndingPattern } from '../../base/line/arguments.ts';
-import { clientCommand, findRunDir, flag, type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
-import { isInside } from '../../service/app-files.ts';
-import { realOf, statOf } from '../../service/changes.ts';
+import { isInside } from '@limpet/service/app-files';
+import { realOf, statOf } from '@limpet/service/changes';
 import {
   readServices,
   type Service,
   startArguments,
   userOf,
   workingFolderOf,
-} from '../../service/installed-services.ts';
-import { readUnitVariables, rootsFilesVariable } from '../../service/jobs/unit-variables.ts';
-import { findAccount, serviceError } from '../../service/machine.ts';
+} from '@limpet/service/installed-services';
+import { readUnitVariables, rootsFilesVariable } from '@limpet/service/jobs/unit-variables';
+import { findAccount, serviceError } from '@limpet/service/machine';
+import type { QueryResult } from '@limpet/supervisor';
+import { createMark, groupMarkName, ShellCommand } from '@limpet/system';
 import { hasTerminal } from '../start/run-cluster.ts';
 import { planNextStart } from './start.ts';
 

@@ -1,16 +1,16 @@
+import { type Invocation, printResult } from '@limpet/cli-base/line/command';
+import { formatTable } from '@limpet/cli-base/terminal/layout';
 import { refuseProblems } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
+import { findFrontWarnings } from '@limpet/service/front/haproxy';
+import { domainsOf } from '@limpet/service/https/domains';
+import { readServices, type Service, userOf } from '@limpet/service/installed-services';
+import { findAccount, isRoot } from '@limpet/service/machine';
+import { addressesOfSocket } from '@limpet/service/ports';
+import { askStatus, parseResult } from '@limpet/service/run-as-user';
+import { Units } from '@limpet/service/units';
+import { findUpgradeWarnings } from '@limpet/service/upgrade-advice';
 import type { Status } from '@limpet/supervisor';
-import { type Invocation, printResult } from '../../base/line/command.ts';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { findFrontWarnings } from '../../service/front/haproxy.ts';
-import { domainsOf } from '../../service/https/domains.ts';
-import { readServices, type Service, userOf } from '../../service/installed-services.ts';
-import { findAccount, isRoot } from '../../service/machine.ts';
-import { addressesOfSocket } from '../../service/ports.ts';
-import { askStatus, parseResult } from '../../service/run-as-user.ts';
-import { Units } from '../../service/units.ts';
-import { findUpgradeWarnings } from '../../service/upgrade-advice.ts';
 import { formatReason, formatStatus } from './status.ts';
 
 /* `limpet status` outside the folders of several services. */

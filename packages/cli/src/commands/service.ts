@@ -1,25 +1,25 @@
+import { testTimeoutFlag } from '@limpet/cli-base/deploy-test/test-runner';
+import { type Command, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
 import { httpPort } from '@limpet/core';
-import { testTimeoutFlag } from '../../base/deploy-test/test-runner.ts';
-import { type Command, flag, type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
-import { findKeysFile } from '../../service/account.ts';
-import { lockServices } from '../../service/front/services-lock.ts';
-import { warnOfBlockedRenewals } from '../../service/https/certbot-advice.ts';
-import { listHttpRenewals } from '../../service/https/certbot-files.ts';
-import { namesOf } from '../../service/https/domains.ts';
-import { installService } from '../../service/install/install-service.ts';
-import { uninstallService } from '../../service/install/uninstall-service.ts';
-import { type InstalledService, readServices, repositoryOf, userOf } from '../../service/installed-services.ts';
-import { describeJobs } from '../../service/jobs/choose-jobs.ts';
-import { launcherFile } from '../../service/launcher.ts';
-import { type Account, assertSystemd, findAccount, isRoot, serviceError } from '../../service/machine.ts';
-import { describeOwnFiles } from '../../service/own-files.ts';
-import { findInstalled } from '../../service/plan/choose-place.ts';
-import { describeDropped } from '../../service/plan/drop-flags.ts';
-import { listBackupPaths, planService } from '../../service/plan/plan-service.ts';
-import { filesOf, frontUnit, type ServicePlan } from '../../service/service-files.ts';
-import { adviseUpgrade, findUpgradeWarnings } from '../../service/upgrade-advice.ts';
+import { findKeysFile } from '@limpet/service/account';
+import { lockServices } from '@limpet/service/front/services-lock';
+import { warnOfBlockedRenewals } from '@limpet/service/https/certbot-advice';
+import { listHttpRenewals } from '@limpet/service/https/certbot-files';
+import { namesOf } from '@limpet/service/https/domains';
+import { installService } from '@limpet/service/install/install-service';
+import { uninstallService } from '@limpet/service/install/uninstall-service';
+import { type InstalledService, readServices, repositoryOf, userOf } from '@limpet/service/installed-services';
+import { describeJobs } from '@limpet/service/jobs/choose-jobs';
+import { launcherFile } from '@limpet/service/launcher';
+import { type Account, assertSystemd, findAccount, isRoot, serviceError } from '@limpet/service/machine';
+import { describeOwnFiles } from '@limpet/service/own-files';
+import { findInstalled } from '@limpet/service/plan/choose-place';
+import { describeDropped } from '@limpet/service/plan/drop-flags';
+import { listBackupPaths, planService } from '@limpet/service/plan/plan-service';
+import { filesOf, frontUnit, type ServicePlan } from '@limpet/service/service-files';
+import { adviseUpgrade, findUpgradeWarnings } from '@limpet/service/upgrade-advice';
 
 export const service: Command = {
   name: 'service',

@@ -1,9 +1,9 @@
+import { clientCommand, connect, flag, jsonFlag, printResult } from '@limpet/cli-base/line/command';
+import { readSecretArgument, sessionIdAdvice } from '@limpet/cli-base/line/flag-values';
+import { formatTable } from '@limpet/cli-base/terminal/layout';
+import { ago, count, formatWhole } from '@limpet/cli-base/terminal/units';
 import { type AffinitySource, defaultPool, nodePool } from '@limpet/core';
 import type { FollowedSession, WhyPinned, WhyResult } from '@limpet/supervisor';
-import { clientCommand, connect, flag, jsonFlag, printResult } from '../../base/line/command.ts';
-import { readSecretArgument, sessionIdAdvice } from '../../base/line/flag-values.ts';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { ago, count, formatWhole } from '../../base/terminal/units.ts';
 import { explainUncounted, formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
 
 const noSessionCreated =

@@ -1,10 +1,10 @@
 import { constants } from 'node:os';
+import { clientCommand, connect, flag, type Invocation, jsonFlag, printResult } from '@limpet/cli-base/line/command';
+import { readFlag, readNode } from '@limpet/cli-base/line/flag-values';
+import { ago, formatAge } from '@limpet/cli-base/terminal/units';
 import { duration } from '@limpet/config';
 import { confirmMs, didYouMean, parseNodeId, withoutBuddyMs } from '@limpet/core';
 import type { DeathReport, NodeStatus, Status } from '@limpet/supervisor';
-import { clientCommand, connect, flag, type Invocation, jsonFlag, printResult } from '../../base/line/command.ts';
-import { readFlag, readNode } from '../../base/line/flag-values.ts';
-import { ago, formatAge } from '../../base/terminal/units.ts';
 import { formatKill } from '../output/format-events.ts';
 import { findJob, killJob } from './jobs.ts';
 

@@ -1,5 +1,16 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { resolveApp } from '@limpet/cli-base/app/app-command';
+import { readManifest } from '@limpet/cli-base/app/app-file';
+import { ownInstallation } from '@limpet/cli-base/app/installation';
+import { scriptsOf } from '@limpet/cli-base/app/npm-scripts';
+import { findReleaseLink, resolveLink } from '@limpet/cli-base/app/release-link';
+import { parseArguments } from '@limpet/cli-base/line/arguments';
+import type { Command, ExitCode, Invocation } from '@limpet/cli-base/line/command';
+import { findRunDir, knownFlags, usageError, withAppOfFile } from '@limpet/cli-base/line/command';
+import { packageFiles } from '@limpet/cli-base/package-files';
+import { isJournal } from '@limpet/cli-base/terminal/journal';
+import { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import {
   type Config,
   commonOptions,
@@ -12,19 +23,8 @@ import {
   refuseProblems,
 } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { resolveApp } from '../../base/app/app-command.ts';
-import { readManifest } from '../../base/app/app-file.ts';
-import { ownInstallation } from '../../base/app/installation.ts';
-import { scriptsOf } from '../../base/app/npm-scripts.ts';
-import { findReleaseLink, resolveLink } from '../../base/app/release-link.ts';
-import { parseArguments } from '../../base/line/arguments.ts';
-import type { Command, ExitCode, Invocation } from '../../base/line/command.ts';
-import { findRunDir, knownFlags, usageError, withAppOfFile } from '../../base/line/command.ts';
-import { isJournal } from '../../base/terminal/journal.ts';
-import { LineWriter } from '../../base/terminal/line-writer.ts';
-import { consumeEndpoint } from '../../drill/endpoint.ts';
-import { packageFiles } from '../../package-files.ts';
-import { adviseOnCertbotFiles } from '../../service/https/certbot-advice.ts';
+import { consumeEndpoint } from '@limpet/drill/endpoint';
+import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
 import {
   type ClusterLog,
   filterByLevel,

@@ -1,7 +1,7 @@
+import { clientCommand, findRunDir, type Invocation } from '@limpet/cli-base/line/command';
+import { count } from '@limpet/cli-base/terminal/units';
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { clientCommand, findRunDir, type Invocation } from '../../base/line/command.ts';
-import { count } from '../../base/terminal/units.ts';
 import { formatPersistence, formatSavedIn } from '../output/format-events.ts';
 
 export const stop = clientCommand({

@@ -1,10 +1,10 @@
 import { get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Ask, clientCommand, connect, usageError } from '@limpet/cli-base/line/command';
+import type { Screen } from '@limpet/cli-base/terminal/screen';
+import { count, messageOf } from '@limpet/cli-base/terminal/units';
 import { withHappening } from '@limpet/core';
 import type { Happening, Snapshot, Status } from '@limpet/supervisor';
-import { type Ask, clientCommand, connect, usageError } from '../../base/line/command.ts';
-import type { Screen } from '../../base/terminal/screen.ts';
-import { count, messageOf } from '../../base/terminal/units.ts';
 import { explainUncounted } from '../output/format-sessions.ts';
 import { formatTop } from '../top/frame.ts';
 import { Terminal } from '../top/terminal.ts';

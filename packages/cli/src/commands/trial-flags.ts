@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { resolveAppFile } from '@limpet/cli-base/app/app-file';
+import { type CommandFlag, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { flagOf, type OptionName, type ResolvedOptions } from '@limpet/config';
-import { resolveAppFile } from '../../base/app/app-file.ts';
-import { type CommandFlag, flag, type Invocation, usageError } from '../../base/line/command.ts';
-import { packageFiles } from '../../package-files.ts';
 
 // What `limpet drill` and `limpet compare` share: both start a cluster of their own and put it under load.
 

@@ -1,7 +1,4 @@
 import { existsSync } from 'node:fs';
-import { LimpetError } from '@limpet/core';
-import type { OptionDifference, Status } from '@limpet/supervisor';
-import { readProcList } from '@limpet/transport';
 import {
   clientCommand,
   connect,
@@ -11,16 +8,19 @@ import {
   type Invocation,
   jsonFlag,
   usageError,
-} from '../../base/line/command.ts';
-import { describeMove, runToCompletion } from '../../base/line/long-running-command.ts';
-import { printableLines } from '../../base/terminal/screen.ts';
-import { count } from '../../base/terminal/units.ts';
-import { readServices, repositoryOf, type Service } from '../../service/installed-services.ts';
-import { serviceError } from '../../service/machine.ts';
-import { isPushing } from '../../service/push/push-lock.ts';
-import { findUnitObstacle, formatUpgradeByRestart } from '../../service/unit-checks.ts';
-import { beginUpgrade } from '../../service/upgrade/choose-services.ts';
-import { stepFlag } from '../../service/upgrade/upgrade-steps.ts';
+} from '@limpet/cli-base/line/command';
+import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { printableLines } from '@limpet/cli-base/terminal/screen';
+import { count } from '@limpet/cli-base/terminal/units';
+import { LimpetError } from '@limpet/core';
+import { readServices, repositoryOf, type Service } from '@limpet/service/installed-services';
+import { serviceError } from '@limpet/service/machine';
+import { isPushing } from '@limpet/service/push/push-lock';
+import { findUnitObstacle, formatUpgradeByRestart } from '@limpet/service/unit-checks';
+import { beginUpgrade } from '@limpet/service/upgrade/choose-services';
+import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
+import type { OptionDifference, Status } from '@limpet/supervisor';
+import { readProcList } from '@limpet/system';
 import { formatChange } from '../output/format-events.ts';
 import { planNextStart } from './start.ts';
 

@@ -1,10 +1,10 @@
+import { wrap } from '@limpet/cli-base/terminal/layout';
+import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
+import { formatOutput, runsApp } from '@limpet/cli-base/terminal/log-entries';
+import { formatError, ProgressLine, type Screen } from '@limpet/cli-base/terminal/screen';
+import { ms } from '@limpet/cli-base/terminal/units';
 import { type LimpetError, type LogLevel, printable, unreachable } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { wrap } from '../../base/terminal/layout.ts';
-import type { LineWriter } from '../../base/terminal/line-writer.ts';
-import { formatOutput, runsApp } from '../../base/terminal/log-entries.ts';
-import { formatError, ProgressLine, type Screen } from '../../base/terminal/screen.ts';
-import { ms } from '../../base/terminal/units.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import {
   formatBriefReason,

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { count } from '@limpet/cli-base/terminal/units';
 import type { ReleaseLink } from '@limpet/config';
+import { realOf } from '@limpet/service/changes';
 import type { Status, VersionStatus } from '@limpet/supervisor';
-import { formatCommand } from '../../base/line/shell-line.ts';
-import { count } from '../../base/terminal/units.ts';
-import { realOf } from '../../service/changes.ts';
 
 // What the end of a deploy tells the owner, besides its result.
 

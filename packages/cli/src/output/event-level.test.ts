@@ -1,6 +1,6 @@
+import { formatBalancerLogLine, parseBalancerLogLine } from '@limpet/cli-base/terminal/log-entries';
 import type { ClusterEvent } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { formatBalancerLogLine, parseBalancerLogLine } from '../../base/terminal/log-entries.ts';
 import type { ClusterLog } from './cluster-log.ts';
 import { filterByLevel } from './cluster-log.ts';
 

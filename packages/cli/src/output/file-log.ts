@@ -1,5 +1,5 @@
+import { formatError, type Screen } from '@limpet/cli-base/terminal/screen';
 import type { LogLevel } from '@limpet/core';
-import { formatError, type Screen } from '../../base/terminal/screen.ts';
 import { type ClusterLog, formatEvent, levelOf, type StartFacts } from './cluster-log.ts';
 
 const plain: Pick<Screen, 'paint' | 'columns'> = { paint: (_, text) => text, columns: () => Number.POSITIVE_INFINITY };

@@ -1,6 +1,6 @@
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { count } from '@limpet/cli-base/terminal/units';
 import { type AppSessions, ownSessionsText } from '@limpet/core';
-import { formatCommand } from '../../base/line/shell-line.ts';
-import { count } from '../../base/terminal/units.ts';
 
 /** What decides the notes on the number of nodes. */
 export interface NodeNoteFacts {

@@ -1,7 +1,7 @@
+import { count, formatAge, formatWhole, ms } from '@limpet/cli-base/terminal/units';
 import { flagOf, formatValue, type OptionName, options } from '@limpet/config';
 import { ownSessionsFate, ownSessionsText } from '@limpet/core';
 import type { ClusterEvent, DeathReport } from '@limpet/supervisor';
-import { count, formatAge, formatWhole, ms } from '../../base/terminal/units.ts';
 
 /** The log line for a node's death. */
 export function formatDeath(death: DeathReport): string {

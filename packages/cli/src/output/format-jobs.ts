@@ -1,7 +1,7 @@
+import { formatTable } from '@limpet/cli-base/terminal/layout';
+import { ago, formatAge } from '@limpet/cli-base/terminal/units';
 import { labelOfJob } from '@limpet/core';
 import type { JobStatus } from '@limpet/supervisor';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { ago, formatAge } from '../../base/terminal/units.ts';
 
 const head = ['job', 'pid', 'status', 'uptime', 'restarts', 'memory', 'last end', 'next run', 'command'];
 

@@ -1,6 +1,6 @@
+import { findUpstream } from '@limpet/cli-base/line/flag-values';
 import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { findUpstream } from '../../base/line/flag-values.ts';
 import { describeDrain, formatPools, formatPoolVersions, formatVersions } from './format-pools.ts';
 
 const requests = { served: 120, errors: 2, refused: 1, broken: 0, late: 0 };

@@ -1,6 +1,6 @@
+import { formatTable } from '@limpet/cli-base/terminal/layout';
+import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
 import type { PoolStatus, Status, UpstreamStatus, VersionFigures } from '@limpet/supervisor';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { count, formatAge, ms } from '../../base/terminal/units.ts';
 import { type CountedStatus, explainUncounted } from './format-sessions.ts';
 
 const head = ['upstream', 'health', 'mode', 'weight', 'users', 'in flight', 'requests', 'failed', 'address'];

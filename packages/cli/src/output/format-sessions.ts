@@ -1,7 +1,7 @@
+import { formatTable } from '@limpet/cli-base/terminal/layout';
+import { formatBytes, formatShare, formatWhole } from '@limpet/cli-base/terminal/units';
 import { hasOnlyOwnSessions } from '@limpet/core';
 import type { HeaviestResult, NodeStatus, Status } from '@limpet/supervisor';
-import { formatTable } from '../../base/terminal/layout.ts';
-import { formatBytes, formatShare, formatWhole } from '../../base/terminal/units.ts';
 
 type NodeSessionsRow = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
 

@@ -1,7 +1,7 @@
+import { formatOutput } from '@limpet/cli-base/terminal/log-entries';
+import { ms } from '@limpet/cli-base/terminal/units';
 import type { DeathReport } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { formatOutput } from '../../base/terminal/log-entries.ts';
-import { ms } from '../../base/terminal/units.ts';
 import { formatPause, formatResume } from '../commands/signals.ts';
 import { formatStatus } from '../commands/status.ts';
 import { openPrettyLog } from './cluster-log.ts';

@@ -1,7 +1,7 @@
+import { priorityPrefixes } from '@limpet/cli-base/terminal/journal';
+import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
+import { type OutputEntry, parseOutputEntry } from '@limpet/cli-base/terminal/log-entries';
 import type { LogLevel } from '@limpet/core';
-import { priorityPrefixes } from '../../base/terminal/journal.ts';
-import type { LineWriter } from '../../base/terminal/line-writer.ts';
-import { type OutputEntry, parseOutputEntry } from '../../base/terminal/log-entries.ts';
 import { type ClusterLog, levelOf } from './cluster-log.ts';
 
 /** An app that is written for the journal begins a line with its priority. */

@@ -1,8 +1,8 @@
+import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
+import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '@limpet/cli-base/terminal/log-entries';
+import { withTypedCommands } from '@limpet/cli-base/terminal/typed-commands';
 import { printable } from '@limpet/core';
 import pino from 'pino';
-import type { LineWriter } from '../../base/terminal/line-writer.ts';
-import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '../../base/terminal/log-entries.ts';
-import { withTypedCommands } from '../../base/terminal/typed-commands.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
 import { explainNodes, explainUnservedPort, type NodeNoteFacts } from './format-banner.ts';
 import {

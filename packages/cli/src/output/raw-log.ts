@@ -1,5 +1,5 @@
-import type { LineWriter } from '../../base/terminal/line-writer.ts';
-import { runsApp } from '../../base/terminal/log-entries.ts';
+import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
+import { runsApp } from '@limpet/cli-base/terminal/log-entries';
 import type { ClusterLog } from './cluster-log.ts';
 
 /** How a worker begins what it says itself. */

@@ -1,11 +1,11 @@
 import { basename } from 'node:path';
+import { connect, type Invocation } from '@limpet/cli-base/line/command';
 import { findConfigFiles } from '@limpet/config';
+import { isInside } from '@limpet/service/app-files';
+import { realOf } from '@limpet/service/changes';
+import { findServiceAt, readServices, type Service } from '@limpet/service/installed-services';
+import type { PushSite } from '@limpet/service/push/site';
 import type { QueryResult } from '@limpet/supervisor';
-import { connect, type Invocation } from '../../base/line/command.ts';
-import { isInside } from '../../service/app-files.ts';
-import { realOf } from '../../service/changes.ts';
-import { findServiceAt, readServices, type Service } from '../../service/installed-services.ts';
-import type { PushSite } from '../../service/push/site.ts';
 import { formatChange } from './format-events.ts';
 
 /* What commands say about a configuration file that comes with each release. */

@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
+import { count, formatAge, formatTimeLeft } from '@limpet/cli-base/terminal/units';
 import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
-import { count, formatAge, formatTimeLeft } from '../../base/terminal/units.ts';
 import { countNodes } from './format-banner.ts';
 
 /** A start that takes longer prints its progress. */

@@ -1,6 +1,9 @@
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { balancerEntry } from '@limpet/balancer/entry';
+import type { AppCommand } from '@limpet/cli-base/app/app-command';
+import { chooseInstallation, ownInstallation } from '@limpet/cli-base/app/installation';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import {
   type AppOptions,
   buildConfig,
@@ -15,9 +18,6 @@ import {
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import { preloadEntry } from '@limpet/worker/entry';
-import type { AppCommand } from '../../base/app/app-command.ts';
-import { chooseInstallation, ownInstallation } from '../../base/app/installation.ts';
-import { packageFiles } from '../../package-files.ts';
 
 export interface StartRequest {
   readonly settings: Settings;

@@ -1,9 +1,9 @@
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { resolveApp } from '@limpet/cli-base/app/app-command';
 import { loadSettings, type StaticPlan } from '@limpet/config';
 import { afterAll, expect, test } from 'vitest';
-import { resolveApp } from '../../base/app/app-command.ts';
 import { planStatic } from './plan-static.ts';
 
 const site = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-static-')));

@@ -1,13 +1,13 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import type { AppCommand } from '@limpet/cli-base/app/app-command';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { logicalFolder } from '@limpet/cli-base/app/release-link';
 import { parseStaticFolder, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import type { AppCommand } from '../../base/app/app-command.ts';
-import { foldersFrom } from '../../base/app/app-file.ts';
-import { logicalFolder } from '../../base/app/release-link.ts';
-import { isInside } from '../../service/app-files.ts';
-import { realOf } from '../../service/changes.ts';
-import { findWritablePaths } from '../../service/push/writable-paths.ts';
+import { isInside } from '@limpet/service/app-files';
+import { realOf } from '@limpet/service/changes';
+import { findWritablePaths } from '@limpet/service/push/writable-paths';
 
 type Shell = Parameters<typeof logicalFolder>[0];
 

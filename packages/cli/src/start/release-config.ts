@@ -1,8 +1,8 @@
 import { join } from 'node:path';
+import type { AppCommand } from '@limpet/cli-base/app/app-command';
+import type { Invocation } from '@limpet/cli-base/line/command';
 import { type AppOptions, type Config, loadSettings, type ReleaseLink } from '@limpet/config';
-import type { AppCommand } from '../../base/app/app-command.ts';
-import type { Invocation } from '../../base/line/command.ts';
-import { isInside } from '../../service/app-files.ts';
+import { isInside } from '@limpet/service/app-files';
 import type { StartRequest } from './plan-start.ts';
 
 /* A configuration file that lies in the app's release, so that each release has its own. */

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import type { Invocation } from '../../base/line/command.ts';
+import type { Invocation } from '@limpet/cli-base/line/command';
 
 type Environment = Invocation['environment'];
 

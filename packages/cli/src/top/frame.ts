@@ -1,8 +1,8 @@
+import { fitLines, wrap } from '@limpet/cli-base/terminal/layout';
+import type { Screen } from '@limpet/cli-base/terminal/screen';
+import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
 import { printable } from '@limpet/core';
 import type { Happening, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { fitLines, wrap } from '../../base/terminal/layout.ts';
-import type { Screen } from '../../base/terminal/screen.ts';
-import { count, formatAge, ms } from '../../base/terminal/units.ts';
 import { formatPools } from '../output/format-pools.ts';
 import { describeUnsettled, explainUncounted } from '../output/format-sessions.ts';
 

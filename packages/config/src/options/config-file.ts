@@ -2,7 +2,7 @@ import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
-import { describeUntrusted, findUntrusted } from '@limpet/transport';
+import { describeUntrusted, findUntrusted } from '@limpet/system';
 import { findLine, show } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
 import { parseYaml } from '../parsing/yaml-text.ts';

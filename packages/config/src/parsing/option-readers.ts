@@ -10,7 +10,8 @@ import {
   replayableMax,
   type Store,
 } from '@limpet/core';
-import { availableProcessors, isCipherList } from '@limpet/transport';
+import { availableProcessors } from '@limpet/system';
+import { isCipherList } from '@limpet/transport';
 import { durationPattern, formatDuration, formatSize, parseDuration, parseSize, sizePattern } from './quantities.ts';
 import type { OptionReader, Schema } from './reader.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { findPackageJSON } from 'node:module';
 import { join } from 'node:path';
-import { packageFiles } from '../../package-files.ts';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { randomEndpoint } from '../endpoint.ts';
 import {
   type AuxiliaryServer,

@@ -1,5 +1,5 @@
-import { formatMarkdownTable, formatTable } from '../../base/terminal/layout.ts';
-import { count, formatWhole as whole } from '../../base/terminal/units.ts';
+import { formatMarkdownTable, formatTable } from '@limpet/cli-base/terminal/layout';
+import { count, formatWhole as whole } from '@limpet/cli-base/terminal/units';
 import { drawPanels } from './chart.ts';
 import type { ComparePlan, CompareRow } from './run.ts';
 import type { Machine } from './usage.ts';

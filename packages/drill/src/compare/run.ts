@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../base/terminal/units.ts';
+import { messageOf } from '@limpet/cli-base/terminal/units';
 import { type BenchmarkSetup, type ProcessRole, type RunningSetup, roles } from './setup.ts';
 import { readUsage, type UsageByRole } from './usage.ts';
 import type { PhaseCounters } from './users.ts';

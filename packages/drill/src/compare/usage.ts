@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release } from 'node:os';
-import { readProcStat } from '@limpet/transport';
+import { readProcStat } from '@limpet/system';
 import { type ProcessRole, type RunningProcess, roles } from './setup.ts';
 
 export interface Machine {

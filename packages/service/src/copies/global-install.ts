@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { findUntrusted } from '@limpet/config';
 import { attempt, release } from '@limpet/core';
-import { foldersFrom } from '../../base/app/app-file.ts';
-import { packageFiles } from '../../package-files.ts';
 import { tryProgram } from '../machine.ts';
 import { commandOfPackage } from './limpet-copy.ts';
 

@@ -11,9 +11,9 @@ import {
   rmSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { release } from '@limpet/core';
-import { foldersFrom } from '../../base/app/app-file.ts';
-import { packageFiles } from '../../package-files.ts';
 import { isInside, walk } from '../app-files.ts';
 import { type Changes, pointLink, realOf, statOf } from '../changes.ts';
 import type { Service } from '../installed-services.ts';

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt, printable } from '@limpet/core';
 import type { JobStatus, Status } from '@limpet/supervisor';
-import { formatCommand } from '../../base/line/shell-line.ts';
 import type { Service } from '../installed-services.ts';
 import { serviceError } from '../machine.ts';
 import { askService, askStatus, parseResult, planCommand } from '../run-as-user.ts';

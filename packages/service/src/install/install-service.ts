@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { messageOf } from '../../base/terminal/units.ts';
+import { messageOf } from '@limpet/cli-base/terminal/units';
 import { giveTo } from '../access.ts';
 import { allowPushes, lacksHome, prepareAccount } from '../account.ts';
 import { Changes, readPresent } from '../changes.ts';

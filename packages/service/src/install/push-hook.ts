@@ -1,6 +1,6 @@
 import { delimiter, dirname, join } from 'node:path';
+import { readManifest } from '@limpet/cli-base/app/app-file';
 import { attempt } from '@limpet/core';
-import { readManifest } from '../../base/app/app-file.ts';
 import { readPresent } from '../changes.ts';
 import { digestOf } from '../installed-services.ts';
 import { type Account, asUser, serviceError, systemPath, tryProgramAs } from '../machine.ts';

@@ -1,6 +1,6 @@
+import { usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { parseJobLine } from '@limpet/config';
-import { usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
 
 const nameOf = (line: string): string | null => parseJobLine(line).name;
 

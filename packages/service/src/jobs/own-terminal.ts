@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { isatty } from 'node:tty';
-import { formatCommand } from '../../base/line/shell-line.ts';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { systemPath, tryProgram } from '../machine.ts';
 
 /**

@@ -1,6 +1,6 @@
+import { resolveApp } from '@limpet/cli-base/app/app-command';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { parseStaticFolder, planPools, type Settings } from '@limpet/config';
-import { resolveApp } from '../../base/app/app-command.ts';
-import { type Invocation, usageError } from '../../base/line/command.ts';
 import { isInside } from '../app-files.ts';
 import { hasApp, type Service } from '../installed-services.ts';
 import type { Place } from './choose-place.ts';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
+import { type Invocation, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import { planInnerPorts } from '../front/sites.ts';
 import { chooseDomains, chooseStartFlags, domainsOf, namesOf } from '../https/domains.ts';
 import type { InstalledService, Service } from '../installed-services.ts';

@@ -1,8 +1,8 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { foldersFrom } from '../../base/app/app-file.ts';
-import { usageError } from '../../base/line/command.ts';
-import { packageFiles } from '../../package-files.ts';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { usageError } from '@limpet/cli-base/line/command';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { isInside } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { copiedCommandOf, copyFolderOf } from '../copies/limpet-copy.ts';

@@ -1,6 +1,6 @@
 import { realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { type Invocation, usageError } from '../../base/line/command.ts';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { isInside, pathBelow } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { httpsFolderOf } from '../https/domains.ts';

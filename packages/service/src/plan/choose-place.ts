@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { logicalFolder } from '../../base/app/release-link.ts';
-import { type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
+import { logicalFolder } from '@limpet/cli-base/app/release-link';
+import { type Invocation, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import {
   findServiceAt,
   type InstalledService,

@@ -1,6 +1,6 @@
 import { lookup } from 'node:dns/promises';
+import { usageError } from '@limpet/cli-base/line/command';
 import { flagOf, type ResolvedOptions, type Settings } from '@limpet/config';
-import { usageError } from '../../base/line/command.ts';
 import { readServices, type Service } from '../installed-services.ts';
 import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
 import type { ServicePlan } from '../service-files.ts';

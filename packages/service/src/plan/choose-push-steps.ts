@@ -1,6 +1,6 @@
+import { readTestCommand, type TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
-import { readTestCommand, type TestCommand } from '../../base/deploy-test/test-runner.ts';
-import { type Invocation, usageError } from '../../base/line/command.ts';
 import type { InstalledService, Service } from '../installed-services.ts';
 import { readBuild } from '../push/build.ts';
 import { readMigration } from '../push/migration.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Invocation, usageError } from '../../base/line/command.ts';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { findLoginNode, isLogin } from '../account.ts';
 import { isInside } from '../app-files.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';

@@ -1,6 +1,6 @@
 import { relative, resolve } from 'node:path';
-import { type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { domainsOf, withoutDomains } from '../https/domains.ts';
 import { type InstalledService, type Service, stateFolderOf, userOf } from '../installed-services.ts';
 import { chooseJobs } from '../jobs/choose-jobs.ts';

@@ -1,5 +1,5 @@
+import type { Invocation } from '@limpet/cli-base/line/command';
 import { flagOf, optionNames, options } from '@limpet/config';
-import type { Invocation } from '../../base/line/command.ts';
 
 /* A service's flags, as lists of values and as words of a command line. */
 

@@ -1,5 +1,5 @@
-import { type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import type { Service } from '../installed-services.ts';
 import { findLostJobs } from '../jobs/choose-jobs.ts';
 import { isRepeatable, splitValues, wordsOfFlags } from './flag-lists.ts';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Invocation } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
-import type { Invocation } from '../../base/line/command.ts';
 import { outermost } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { domainsOf, httpsFolderOf } from '../https/domains.ts';

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { type ConfigFile, findConfigFiles, loadSettings, options, type ResolvedOptions } from '@limpet/config';
-import { type Invocation, usageError } from '../../base/line/command.ts';
 import { isInside } from '../app-files.ts';
 import { realOf, statOf } from '../changes.ts';
 import { stateFolderOf } from '../installed-services.ts';

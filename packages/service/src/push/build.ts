@@ -1,8 +1,8 @@
 import { delimiter, join } from 'node:path';
+import { readManifest } from '@limpet/cli-base/app/app-file';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { LimpetError } from '@limpet/core';
-import { readManifest } from '../../base/app/app-file.ts';
-import { type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
 import {
   describeMissingManager,
   findLockFile,

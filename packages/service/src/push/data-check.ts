@@ -1,6 +1,6 @@
 import { join, normalize } from 'node:path';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { printable } from '@limpet/core';
-import { formatCommand } from '../../base/line/shell-line.ts';
 import { isInside } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { foldersAbove } from '../file-kinds.ts';

@@ -1,10 +1,10 @@
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt } from '@limpet/core';
-import { createMark, ProcessGroup, ShellCommand } from '@limpet/transport';
-import { type Invocation, usageError } from '../../base/line/command.ts';
-import { formatCommand } from '../../base/line/shell-line.ts';
+import { createMark, ProcessGroup, ShellCommand } from '@limpet/system';
 import { besideRelease } from './release-record.ts';
 import type { PushSite } from './site.ts';
 

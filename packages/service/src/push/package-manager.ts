@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PackageManifest } from '../../base/app/app-file.ts';
+import type { PackageManifest } from '@limpet/cli-base/app/app-file';
 
 type PackageManager = 'npm' | 'pnpm' | 'yarn';
 

@@ -1,5 +1,5 @@
+import { readConfiguredApp } from '@limpet/cli-base/line/flag-values';
 import { printable } from '@limpet/core';
-import { readConfiguredApp } from '../../base/line/flag-values.ts';
 import type { Service } from '../installed-services.ts';
 import type { PushSite } from './site.ts';
 

@@ -9,7 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { allPids, platform, readProcLink } from '@limpet/transport';
+import { allPids, platform, readProcLink } from '@limpet/system';
 import { isInside, walk } from '../app-files.ts';
 import { statOf } from '../changes.ts';
 import { isOwnLink } from '../shared-files.ts';

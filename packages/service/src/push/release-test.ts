@@ -1,7 +1,7 @@
+import { startRunner, type TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
+import type { Invocation } from '@limpet/cli-base/line/command';
+import { readConfiguredApp, readVersion } from '@limpet/cli-base/line/flag-values';
 import { LimpetError } from '@limpet/core';
-import { startRunner, type TestCommand } from '../../base/deploy-test/test-runner.ts';
-import type { Invocation } from '../../base/line/command.ts';
-import { readConfiguredApp, readVersion } from '../../base/line/flag-values.ts';
 import { endSignals } from './push-lock.ts';
 import { configFlagsOf } from './release-app.ts';
 import type { PushSite } from './site.ts';
@@ -33,7 +33,7 @@ export async function testRelease(
     const program = { ...fresh.program, release: { link: site.current, folder: release } };
     const body = { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !environment.OVER, keepMs: null };
     // It is imported late, because only a test needs http-proxy.
-    const { testVersion } = await import('../../base/deploy-test/test-version.ts');
+    const { testVersion } = await import('@limpet/cli-base/deploy-test/test-version');
     if ((await testVersion(call, body, { runner, timeoutMs })) !== null) return true;
     say('Nothing was deployed: the test has failed.');
   } catch (error) {

@@ -1,5 +1,5 @@
+import { type ExitCode, findRunDir, type Invocation, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import { refuseProblems } from '@limpet/config';
-import { type ExitCode, findRunDir, type Invocation, serviceFlag, usageError } from '../../base/line/command.ts';
 import { warnOfPublicState } from '../close-files.ts';
 import { findClusterTarget } from '../find-target.ts';
 import { lockServices } from '../front/services-lock.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ExitCode } from '@limpet/cli-base/line/command';
 import { attempt } from '@limpet/core';
-import type { ExitCode } from '../../base/line/command.ts';
 import { Changes } from '../changes.ts';
 import { replacesCopy, versionOf } from '../copies/global-install.ts';
 import { addCopy, commandOfPackage, useCopy, usesMachineLimpet } from '../copies/limpet-copy.ts';

@@ -1,4 +1,4 @@
-import type { ExitCode, Invocation } from '../../base/line/command.ts';
+import type { ExitCode, Invocation } from '@limpet/cli-base/line/command';
 import { usesMachineLimpet } from '../copies/limpet-copy.ts';
 import type { Service } from '../installed-services.ts';
 import { serviceError } from '../machine.ts';

@@ -1,4 +1,4 @@
-import { type ExitCode, type Invocation, printResult } from '../../base/line/command.ts';
+import { type ExitCode, type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { syncFront } from '../front/haproxy.ts';
 import { type Service, startArguments, userOf, workingFolderOf } from '../installed-services.ts';
 import { findAccount, serviceError, tryProgramAs } from '../machine.ts';

@@ -38,7 +38,7 @@ import {
   workingRecord,
 } from '@limpet/core';
 import { safe, unwritable, type Verdict } from '@limpet/session';
-import { type Pace, quietTurnMs } from '@limpet/transport';
+import { type Pace, quietTurnMs } from '@limpet/system';
 import { estimateSize, type RecordInput } from '../files/entries.ts';
 import type { IndexEntry } from '../files/index-rows.ts';
 import type { RewriteSource } from '../files/log-maintenance.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 
 /** A promise that is settled from outside; only the first time counts. */
 export interface Deferred<T> {

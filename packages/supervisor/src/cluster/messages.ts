@@ -1,5 +1,5 @@
 import { LimpetError, Repository } from '@limpet/core';
-import { availableProcessors } from '@limpet/transport';
+import { availableProcessors } from '@limpet/system';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';

@@ -1,6 +1,6 @@
 import { watch } from 'node:fs';
 import { join } from 'node:path';
-import { platform } from '@limpet/transport';
+import { platform } from '@limpet/system';
 import type { ControlMessage } from '../base/control-server.ts';
 import { namesIn } from '../base/files.ts';
 import { isPlacementPublished } from '../rules/operations/members.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Pace } from '@limpet/transport';
+import { Pace } from '@limpet/system';
 import { expect, test, vi } from 'vitest';
 import type { ProcessEnvironment } from '../processes/environment.ts';
 import { runDirectoryAt } from '../run-directory/run-directory.ts';

@@ -8,7 +8,7 @@ import {
   type WorkerCounters,
   workerMetrics,
 } from '@limpet/core';
-import { type Pace, watchUsage } from '@limpet/transport';
+import { type Pace, watchUsage } from '@limpet/system';
 import type { WorkerStats } from '../base/control-server.ts';
 import { addNodeCounters, CumulativeTotals, type NodeTraffic, noTraffic, TrafficTotals, trafficOf } from './traffic.ts';
 

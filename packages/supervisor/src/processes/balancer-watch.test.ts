@@ -1,5 +1,5 @@
 import { confirmMs } from '@limpet/core';
-import { Pace, quietTurnMs } from '@limpet/transport';
+import { Pace, quietTurnMs } from '@limpet/system';
 import { afterEach, expect, test, vi } from 'vitest';
 import { BalancerWatch } from './balancer-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';

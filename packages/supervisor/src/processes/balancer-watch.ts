@@ -1,6 +1,5 @@
 import { confirmMs } from '@limpet/core';
-import { quietTurnMs } from '@limpet/transport';
-import { isStopped } from '../base/proc.ts';
+import { isStopped, quietTurnMs } from '@limpet/system';
 import type { ProcessEnvironment } from './environment.ts';
 import { describeHangLimit } from './health-monitor.ts';
 import type { RunningChild } from './running-child.ts';

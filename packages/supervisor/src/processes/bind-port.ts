@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import net from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import { attempt, LimpetError } from '@limpet/core';
-import { platform, restoreNonBlocking, type SocketHandle } from '@limpet/transport';
+import { platform, restoreNonBlocking, type SocketHandle } from '@limpet/system';
 
 /** A port that the supervisor binds and the balancers accept on. */
 export interface BoundPort {

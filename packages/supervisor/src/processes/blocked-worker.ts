@@ -4,7 +4,7 @@ import { lstatSync, readlinkSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import { attempt } from '@limpet/core';
-import { parseTcpTable } from '@limpet/transport';
+import { parseTcpTable } from '@limpet/system';
 import { namesIn } from '../base/files.ts';
 
 export type Activity = 'snapshot' | 'debugger open' | 'debugger attached';

@@ -1,9 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { isDead, Pace, parseProcStat } from '@limpet/transport';
+import { isAlive, isDead, Pace, parseProcStat, startTimeOf } from '@limpet/system';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { isAlive, startTimeOf } from '../base/proc.ts';
 import {
   classifyCause,
   DeathWatch,

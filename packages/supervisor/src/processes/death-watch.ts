@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { attempt, type Death, parseRequestId, type RequestId } from '@limpet/core';
-import { isDead, isGone, type Pace, type ProcStat, parseProcStat, processPace } from '@limpet/transport';
+import { isDead, isGone, type Pace, type ProcStat, parseProcStat, processPace } from '@limpet/system';
 
 /**
  * How often children are polled, in the turns that the supervisor has anyway. Usually a closed link or the exit event shows a death first;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Config } from '@limpet/config';
-import { Pace } from '@limpet/transport';
+import { Pace } from '@limpet/system';
 import type { ControlServer } from '../base/control-server.ts';
 import type { ClusterEvent } from '../base/events.ts';
 import { OutputFile, OutputFollower } from '../run-directory/output.ts';

@@ -7,7 +7,7 @@ import { HealthMonitor } from './health-monitor.ts';
 import type { Workers } from './workers.ts';
 
 vi.mock('./blocked-worker.ts');
-vi.mock('../base/proc.ts');
+vi.mock(import('@limpet/system'), async (original) => ({ ...(await original()), isStopped: vi.fn() }));
 afterEach(() => void vi.restoreAllMocks());
 
 test.each<[string, boolean, Activity | null, string]>([

@@ -10,9 +10,8 @@ import {
   type SilenceCause,
   unreachable,
 } from '@limpet/core';
-import { quietTurnMs } from '@limpet/transport';
+import { isStopped, quietTurnMs } from '@limpet/system';
 import type { ControlPeer } from '../base/control-server.ts';
-import { isStopped } from '../base/proc.ts';
 import { type Activity, findActivity } from './blocked-worker.ts';
 import type { ProcessEnvironment } from './environment.ts';
 import type { WorkerProcess } from './worker-process.ts';

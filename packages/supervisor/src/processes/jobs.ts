@@ -1,12 +1,19 @@
 import { parseJobLine } from '@limpet/config';
 import { unreachable } from '@limpet/core';
-import { createMark, type EndOptions, type ProcessGroup, ShellCommand, withOneScan, writeLog } from '@limpet/transport';
+import {
+  createMark,
+  type EndOptions,
+  type ProcessGroup,
+  ShellCommand,
+  startTimeOf,
+  withOneScan,
+  writeLog,
+} from '@limpet/system';
 import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { Audience } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import type { JobRecord, JobRun } from '../base/job-record.ts';
-import { startTimeOf } from '../base/proc.ts';
 import { type JobCommand, type JobEffect, type JobEvent, JobMachine } from '../rules/job-machine.ts';
 import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';

@@ -1,5 +1,5 @@
 import { totalmem } from 'node:os';
-import { memoryLimitOf } from '@limpet/transport';
+import { memoryLimitOf } from '@limpet/system';
 import { readText } from '../base/files.ts';
 
 /** The memory that a process shares with no other. RSS would count Node's own code once for each process. 0 without /proc. */

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, test, vi } from 'vitest';
 import { isPortOverlapped } from './bind-port.ts';
 
-vi.mock('@limpet/transport', () => ({ platform: { refusesOverlappingPorts: false } }));
+vi.mock('@limpet/system', () => ({ platform: { refusesOverlappingPorts: false } }));
 
 test('finds a server on the loopback before a wildcard address is bound, and leaves the port free afterwards', async () => {
   const server = createServer().listen(0, '127.0.0.1');

@@ -1,5 +1,5 @@
 import { attempt } from '@limpet/core';
-import { allPids, isDead, readProcStat, readProcVariable } from '@limpet/transport';
+import { allPids, isDead, readProcStat, readProcVariable } from '@limpet/system';
 import { isRole, type PreviousProcessTable, type ProcessEntry, readTable } from './process-table.ts';
 import { isCopy, type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
 

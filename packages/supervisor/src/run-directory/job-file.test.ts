@@ -1,10 +1,9 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ShellCommand } from '@limpet/transport';
+import { ShellCommand, startTimeOf } from '@limpet/system';
 import { expect, onTestFinished, test } from 'vitest';
 import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
-import { startTimeOf } from '../base/proc.ts';
 import { findOrphanedJobs, readJobs, writeJobs } from './job-file.ts';
 import { type RunDirectory, runDirectoryAt } from './run-directory.ts';
 

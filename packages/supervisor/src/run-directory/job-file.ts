@@ -1,9 +1,8 @@
 import { parseJobLine } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { createMark, type EndOptions, ProcessGroup, withOneScan } from '@limpet/transport';
+import { bootId, createMark, type EndOptions, ProcessGroup, startTimeOf, withOneScan } from '@limpet/system';
 import { readJson } from '../base/files.ts';
 import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
-import { bootId, startTimeOf } from '../base/proc.ts';
 import { replaceReservedFile } from './reserved-file.ts';
 import { isCopy, type RunDirectory } from './run-directory.ts';
 

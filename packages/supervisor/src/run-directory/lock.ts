@@ -4,9 +4,8 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { isAlive, isSupervised, platform, startTimeOf } from '@limpet/system';
 import { namesIn, readText } from '../base/files.ts';
-import { isAlive, isSupervised, startTimeOf } from '../base/proc.ts';
 import { findOrphans } from './find-orphans.ts';
 import { type RunDirectory, readClusterFile, socketPathBytesMax } from './run-directory.ts';
 

@@ -17,9 +17,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { attempt } from '@limpet/core';
-import { platform } from '@limpet/transport';
+import { platform, sendSignal } from '@limpet/system';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { sendSignal } from '../base/proc.ts';
 import { StartOutput } from '../processes/start-output.ts';
 import { lineCharactersMax, turnLinesMax } from './line-reader.ts';
 import { OutputFile, OutputFollower } from './output.ts';

@@ -11,9 +11,8 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { attempt } from '@limpet/core';
-import { type Pace, processPace, writeLog } from '@limpet/transport';
+import { type Pace, processPace, whilePaused, writeLog } from '@limpet/system';
 import { freeBytesAt } from '../base/files.ts';
-import { whilePaused } from '../base/proc.ts';
 import { describeDropped, LineReader } from './line-reader.ts';
 import { OutputTimeIndex } from './output-times.ts';
 

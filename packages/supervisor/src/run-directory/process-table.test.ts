@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { startTimeOf } from '@limpet/system';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTimeOf } from '../base/proc.ts';
 import { ProcessTable, readTable } from './process-table.ts';
 
 test('keeps restarts and uptime across a takeover, and starts a reused name at zero', () => {

@@ -1,7 +1,6 @@
 import { release } from '@limpet/core';
-import { ProcessGroup } from '@limpet/transport';
+import { bootId, ProcessGroup, startTimeOf } from '@limpet/system';
 import { readJson, saveJson } from '../base/files.ts';
-import { bootId, startTimeOf } from '../base/proc.ts';
 
 /** The versions of Limpet and Node that a supervisor runs, and with which it starts its processes. */
 export interface RuntimeVersions {

@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { attempt } from '@limpet/core';
-import { sendSignal } from '../base/proc.ts';
+import { sendSignal } from '@limpet/system';
 import { findOrphans } from './find-orphans.ts';
 import { removeRuntimeFiles, runDirectoryAt } from './run-directory.ts';
 

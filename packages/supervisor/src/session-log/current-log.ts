@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import type { Config } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { hasMissingFiles, holdLogs } from '@limpet/session-log';
-import { clockZeroNow } from '@limpet/transport';
+import { clockZeroNow } from '@limpet/system';
 import type { SaveOutcome } from '../base/events.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import { ViewHistory } from '../run-directory/view-history.ts';

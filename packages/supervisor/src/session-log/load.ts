@@ -13,7 +13,7 @@ import {
   transferFromRepository,
   transferToRepository,
 } from '@limpet/session-log';
-import { clockZeroNow, platform } from '@limpet/transport';
+import { clockZeroNow, platform } from '@limpet/system';
 import type { ClusterEvent } from '../base/events.ts';
 import { reasonOf, syncFolder, syncTree } from '../base/files.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';

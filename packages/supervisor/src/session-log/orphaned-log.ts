@@ -2,9 +2,9 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatAddress, type View } from '@limpet/core';
 import { hasMissingFiles, isRetiredLog } from '@limpet/session-log';
+import { bootId } from '@limpet/system';
 import type { ClusterEvent } from '../base/events.ts';
 import { namesIn } from '../base/files.ts';
-import { bootId } from '../base/proc.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import {
   assumeLogFolder,

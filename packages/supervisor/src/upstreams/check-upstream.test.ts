@@ -5,7 +5,8 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import type { HealthCheck } from '@limpet/core';
-import { readOpenFilesMax, trustOf } from '@limpet/transport';
+import { readOpenFilesMax } from '@limpet/system';
+import { trustOf } from '@limpet/transport';
 import { afterEach, expect, test } from 'vitest';
 import { bodyBytesMax, checkConnection, checkUpstream } from './check-upstream.ts';
 

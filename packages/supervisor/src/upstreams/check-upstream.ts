@@ -1,7 +1,8 @@
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { explainConnectFailure, type HealthCheck, upstreamOriginOf, upstreamSocketOf } from '@limpet/core';
-import { InputTimeout, isOutOfFiles, loadTls, type TlsTrust } from '@limpet/transport';
+import { InputTimeout, isOutOfFiles } from '@limpet/system';
+import { loadTls, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { isGoodStatus } from '../rules/address-health.ts';
 import type { Resolution } from '../rules/upstream-health.ts';

@@ -8,7 +8,7 @@ import {
   unreachable,
   upstreamWeightMax,
 } from '@limpet/core';
-import type { Pace } from '@limpet/transport';
+import type { Pace } from '@limpet/system';
 import type { ControlPeer, ControlServer } from '../base/control-server.ts';
 import { badCommand, type ClusterEvent } from '../base/events.ts';
 import type { TrafficFigures } from '../metrics/traffic.ts';

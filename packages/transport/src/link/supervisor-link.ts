@@ -1,10 +1,7 @@
 import { performance } from 'node:perf_hooks';
 import type { ControlRole, FromSupervisor, ToSupervisor, View, WelcomeKeys } from '@limpet/core';
 import { failureTime, preparePlacement, withUniformShape } from '@limpet/core';
-import { machineMs } from '../process/cluster-clock.ts';
-import { InputTimeout } from '../process/input-timeout.ts';
-import { every, processPace } from '../process/pace.ts';
-import { watchQuietLag } from '../process/quiet-lag.ts';
+import { every, InputTimeout, machineMs, processPace, watchQuietLag } from '@limpet/system';
 import { dial } from './dial.ts';
 import { type Link, type LinkHandlers, socketPath } from './link.ts';
 import { Prover, peerNameOf } from './proof.ts';

@@ -1,5 +1,5 @@
 import { type SetEntry, SwapRemoveSet } from '@limpet/core';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 
 /** The timer's interval: a deadline fires at most this late. */
 const resolutionMs = 20;

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { replayBytesMax } from '@limpet/core';
 import { containError } from '@limpet/session';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 
 const checkMs = 250;
 /** How long a body may lie unread if the app has refused it, or has no listener for it. Many clients read a response only after their upload. */

@@ -13,7 +13,7 @@ import {
   type StoreRules,
   sharedIdStart,
 } from '@limpet/session';
-import { InputTimeout } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
 import type { StoreIdentity } from './store-identity.ts';
 
 /** How many of the app's keys are remembered between deriving an id and opening it. */

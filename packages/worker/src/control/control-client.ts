@@ -9,7 +9,8 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { InputTimeout, SupervisorLink, socketPath, welcomeMs } from '@limpet/transport';
+import { InputTimeout } from '@limpet/system';
+import { SupervisorLink, socketPath, welcomeMs } from '@limpet/transport';
 import type { WorkerIdentity } from './identity.ts';
 
 type RunMessage = Extract<FromSupervisor, { kind: 'run' }>;

@@ -1,7 +1,8 @@
 import { chmodSync, renameSync, unlinkSync } from 'node:fs';
 import { Server, type Socket } from 'node:net';
 import { attempt, formatAddress } from '@limpet/core';
-import { readOpenFilesMax, socketPath, workerSocketPath } from '@limpet/transport';
+import { readOpenFilesMax } from '@limpet/system';
+import { socketPath, workerSocketPath } from '@limpet/transport';
 import type { WorkerIdentity } from '../control/identity.ts';
 
 /** Saved before `patchListen` replaces it. */

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { writeLog } from '@limpet/transport';
+import { writeLog } from '@limpet/system';
 
 /** The errors of a disk that is full or cannot be written. */
 const fullCodes: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG', 'EIO', 'EROFS']);

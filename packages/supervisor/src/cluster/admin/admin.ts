@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { isIP } from 'node:net';
 import type { Config } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
-import type { Pace } from '@limpet/transport';
+import type { Pace } from '@limpet/system';
 import { isPortOverlapped, portError, urlOf } from '../../processes/bind-port.ts';
 import type { ProcessEnvironment } from '../../processes/environment.ts';
 import { ownFile } from '../../settings/releases.ts';

@@ -1,15 +1,15 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseArguments } from '@limpet/cli-base/line/arguments';
+import { type Invocation, knownFlags } from '@limpet/cli-base/line/command';
+import { parseCommand } from '@limpet/cli-base/line/shell-line';
+import { openScreen } from '@limpet/cli-base/terminal/screen';
+import type { InstalledService } from '@limpet/service/installed-services';
+import { describeDropped } from '@limpet/service/plan/drop-flags';
+import { planService } from '@limpet/service/plan/plan-service';
 import { afterAll, describe, expect, test } from 'vitest';
-import { parseArguments } from '../../base/line/arguments.ts';
-import { type Invocation, knownFlags } from '../../base/line/command.ts';
-import { parseCommand } from '../../base/line/shell-line.ts';
-import { openScreen } from '../../base/terminal/screen.ts';
-import { service } from '../../cli/commands/service.ts';
-import type { InstalledService } from '../installed-services.ts';
-import { describeDropped } from './drop-flags.ts';
-import { planService } from './plan-service.ts';
+import { service } from './service.ts';
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-drop-')));
 const screen = openScreen({}, false);
