@@ -31,7 +31,7 @@ export function findClosed(folder: string, account: Account): readonly string[] 
   return closed;
 }
 
-/** Has the mode that an install has set, for each file that it has closed. It outlives an uninstall, and is part of a backup. */
+/** Has the mode that an install has set, for each file that it has closed. It outlives an uninstall, and is part of a backup. Workers read it too. */
 export const closedListOf = (state: string): string => join(state, 'closed.json');
 
 /** Whether the group is deleted, or has only the user of an uninstalled service, whose install has given it the files that it closed. */

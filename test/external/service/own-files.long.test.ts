@@ -194,6 +194,18 @@ describe('the data and the secrets of a service', () => {
     expect(await draft.run('stat -c %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
     await draft.run('limpet service uninstall');
   });
+
+  test("keep the app from starting without its secrets if their owner's sed -i has locked it out", async () => {
+    const notes = appAt(host, '/srv/notes', 8170);
+    await notes.create();
+    await notes.run(`useradd editor && chmod 644 .env && chown -R editor: .\n${notes.install}`);
+    await notes.run('runuser -u editor -- sed -i s/private/changed/ .env');
+    expect(await notes.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
+    expect(await notes.get('/secret')).toBe('private');
+    await notes.run('limpet service install\nlimpet restart');
+    expect(await notes.get('/secret')).toBe('changed');
+    await notes.run('limpet service uninstall');
+  });
 });
 
 describe('a service with --git that 0.2.0 has installed', () => {

@@ -18,6 +18,10 @@ export class Readiness {
     if (waitsForWord) process.send = this.#send;
   }
 
+  get isReady(): boolean {
+    return this.#isReported;
+  }
+
   listens(): void {
     this.#isListening = true;
     this.#check();
