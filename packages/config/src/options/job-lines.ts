@@ -45,6 +45,33 @@ export function parseJobLine(line: string): JobLine {
   return { name, schedule: schedule.replace(/\s+/g, ' '), command: command.replaceAll('\\%', '%') };
 }
 
+/** Whether an existing job's line and a new line mean the same job. */
+export type JobGuess = (old: JobLine, line: JobLine) => boolean;
+
+/**
+ * Finds the new line of each existing job, and the lines that are left as `added`. A job that has kept its line or its name comes first.
+ * The other jobs are matched by `guesses`, in their order.
+ */
+export function matchJobs<Job>(
+  jobs: readonly Job[],
+  lineOf: (job: Job) => string,
+  lines: readonly string[],
+  guesses: readonly JobGuess[],
+): { readonly matches: ReadonlyMap<Job, string>; readonly added: readonly string[] } {
+  const matches = new Map<Job, string>();
+  const byGuess = (guess: JobGuess) => (old: string, line: string) => guess(parseJobLine(old), parseJobLine(line));
+  const hasSameName = byGuess((old, { name }) => name !== null && name === old.name);
+  const isKept = (old: string, line: string): boolean => old === line || hasSameName(old, line);
+  let added = lines;
+  for (const isSame of [isKept, ...guesses.map(byGuess)])
+    added = added.filter((line) => {
+      const job = jobs.find((one) => !matches.has(one) && isSame(lineOf(one), line));
+      if (job !== undefined) matches.set(job, line);
+      return job === undefined;
+    });
+  return { matches, added };
+}
+
 /** The first run after `afterMs`, in the time zone of this process; infinity if there is none. Both are milliseconds since the epoch. */
 export function findNextRun(schedule: string, afterMs: number): number {
   const { Cron }: typeof croner = createRequire(import.meta.url)('croner');

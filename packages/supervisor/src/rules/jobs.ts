@@ -1,4 +1,4 @@
-import { parseJobLine } from '@limpet/config';
+import { type JobGuess, matchJobs, parseJobLine } from '@limpet/config';
 import type { AppVersion, DesiredState } from '../base/desired-state.ts';
 import type { JobRecord, JobRun } from '../base/job-record.ts';
 import { delayAfter } from './operations/back-off.ts';
@@ -45,25 +45,15 @@ const isNamed = (line: string): boolean => parseJobLine(line).name !== null;
 const commandOf = (line: string): string => parseJobLine(line).command;
 const byName = new Intl.Collator('en', { numeric: true }).compare;
 
-/** The job that each line belongs to: that of its name, or else one without a name that has its line, its command, or its kind. */
-function matchLines(jobs: readonly JobRecord[], lines: readonly string[]): ReadonlyMap<JobRecord, string> {
-  const matches = new Map<JobRecord, string>();
-  let left = lines;
-  for (const keyOf of [String, commandOf, (line: string) => isScheduled({ line })])
-    left = left.filter((line) => {
-      const { name } = parseJobLine(line);
-      const isSame = (job: JobRecord): boolean =>
-        name === null ? !isNamed(job.line) && keyOf(job.line) === keyOf(line) : job.name === name;
-      const job = jobs.find((one) => !matches.has(one) && isSame(one));
-      if (job !== undefined) matches.set(job, line);
-      return job === undefined;
-    });
-  return matches;
-}
+/** A line without a name is an edit of the unnamed job that has its command or, failing that, of one that is scheduled or not like it. */
+const guesses: readonly JobGuess[] = [
+  (old, line) => (old.name ?? line.name) === null && old.command === line.command,
+  (old, line) => (old.name ?? line.name) === null && (old.schedule === null) === (line.schedule === null),
+];
 
 /** The jobs for these lines, and the removed ones that still run. A job keeps its name. */
 export function applyLines(jobs: readonly JobRecord[], lines: readonly string[], nowMs: number): readonly JobRecord[] {
-  const matches = matchLines(jobs, lines);
+  const { matches, added } = matchJobs(jobs, ({ line }) => line, lines, guesses);
   const kept = jobs.filter((job) => matches.has(job) || job.run !== null);
   /** Those of which nothing proves what they were before. */
   const fresh: string[] = [];
@@ -74,7 +64,7 @@ export function applyLines(jobs: readonly JobRecord[], lines: readonly string[],
     if (!isNamed(line)) fresh.push(job.name);
     Object.assign(job, { line, passedMs: Math.max(job.passedMs, nowMs), shortLives: 0, recentEnds: [], lastEnd: null });
   }
-  for (const line of lines.filter((one) => ![...matches.values()].includes(one))) {
+  for (const line of added) {
     let number = 1;
     while (kept.some(({ name }) => name === `j${number}`)) number += 1;
     const name = parseJobLine(line).name ?? `j${number}`;
