@@ -39,6 +39,7 @@ export function createHttp1Server(
   redirectsTo: number | null = null,
 ): Http1Server {
   const { clientLimits = clientLimitsDefault, keepAliveMs = clientIdleMs } = context.cluster.settings ?? {};
+  const ignored = new WeakSet<IncomingMessage>();
   const options: ServerOptions = {
     insecureHTTPParser: false,
     // Checked by the head builder, which also takes HTTP/1.0 and absolute targets into account.
@@ -46,11 +47,7 @@ export function createHttp1Server(
     connectionsCheckingInterval: checkEveryMs(clientLimits.headTimeMs),
     noDelay: true,
     highWaterMark: readAheadBytes,
-  };
-  void detectChunkJoining();
-  const ignored = new WeakSet<IncomingMessage>();
-  // Without this option, Node consumes the body of any request that looks like an upgrade, and the body is lost.
-  Object.assign(options, {
+    // Without this option, Node consumes the body of any request that looks like an upgrade, and the body is lost.
     shouldUpgradeCallback: (request: IncomingMessage) => {
       try {
         const isTaken = !hasBody(request) || (redirectsTo === null && isUpgrade(context, request));
@@ -60,7 +57,8 @@ export function createHttp1Server(
         return true; // The upgrade handler hits the same error, and closes only this connection.
       }
     },
-  });
+  };
+  void detectChunkJoining();
   const server = tls === null ? createServer(options) : createTlsServer({ ...options, ...tls.options });
   // An untyped option: Node finishes the response to a client that has half-closed.
   Object.assign(server, { httpAllowHalfOpen: true });
@@ -247,7 +245,7 @@ const hasBody = ({ headers }: IncomingMessage): boolean =>
 
 /**
  * Serves a request without the upgrade that it offers. Java's clients make an offer with every request, so the connection is kept. It is
- * closed if a body or other bytes follow, as on versions of Node with `shouldUpgradeCallback`.
+ * closed if a body or other bytes follow, as it is after an upgrade that `shouldUpgradeCallback` has declined.
  */
 function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, socket: Duplex, early: Buffer): void {
   let head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n`;
