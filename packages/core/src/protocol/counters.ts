@@ -237,9 +237,9 @@ export interface LogStats {
   /** The size of the records that are still needed. */
   readonly liveBytes: number;
   /** The logs of all workers, as this one sees them. */
-  readonly usage?: LogUsage;
+  readonly usage: LogUsage;
   /** Sessions that were ended to make room. */
-  readonly evicted?: number;
+  readonly evicted: number;
   /** Torn or damaged records that this worker has skipped. Every worker reads every log, so several workers count the same record. */
   readonly damaged: number;
   /** Changes refused because the log could not be written. */

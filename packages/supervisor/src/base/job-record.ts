@@ -1,6 +1,6 @@
 import type { JobEnd } from './api-types.ts';
 
-// What is stored of the jobs. Times are milliseconds since the epoch. The files of 3.0.0 lack the optional fields.
+// What is stored of the jobs. Times are milliseconds since the epoch. Older files lack the optional fields.
 
 /** One start of a job. */
 export interface JobRun {

@@ -98,7 +98,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       if (cluster.options.tested) worker.startOutput.release();
       return;
     case 'refusing':
-      cluster.operations.step({ kind: 'refusing', worker: worker.state, heldMs: message.heldMs ?? 0 });
+      cluster.operations.step({ kind: 'refusing', worker: worker.state, heldMs: message.heldMs });
       return;
     case 'warning':
       cluster.workers.warnOnce(message.text);

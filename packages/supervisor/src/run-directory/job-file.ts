@@ -1,6 +1,6 @@
 import { parseJobLine } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { bootId, createMark, type EndOptions, ProcessGroup, startTimeOf, withOneScan } from '@limpet/system';
+import { bootId, type EndOptions, ProcessGroup, startTimeOf, withOneScan } from '@limpet/system';
 import { readJson } from '../base/files.ts';
 import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
 import { replaceReservedFile } from './reserved-file.ts';
@@ -45,11 +45,8 @@ function isRecord(value: unknown): value is JobRecord {
   return /^[a-z][\w-]*$/.test(name) && typeof line === 'string' && Number.isFinite(passedMs) && isRun;
 }
 
-/**
- * The processes of a run, whose shell may have ended before the others. No new process gets the pid of a living group. A run of 3.0.0 has
- * no mark, but with any mark its descendants count.
- */
-export const groupOf = ({ pid, startTime, mark = createMark() }: JobRun): ProcessGroup =>
+/** The processes of a run, whose shell may have ended before the others. No new process gets the pid of a living group. */
+export const groupOf = ({ pid, startTime, mark }: JobRun): ProcessGroup =>
   new ProcessGroup([startTime, null].includes(startTimeOf(pid)) ? pid : null, mark);
 
 /** A job without a schedule may have a pool that finishes its task. A scheduled run is aborted. */

@@ -11,7 +11,7 @@ export interface RuntimeVersions {
 
 export const ownRuntime: RuntimeVersions = { limpet: release.version, node: process.versions.node };
 
-/** `Limpet 3.0.0 on Node 24.16.0`. */
+/** `Limpet 4.0.0 on Node 26.1.0`. */
 export const describeRuntime = ({ limpet, node }: RuntimeVersions): string =>
   node === null ? `Limpet ${limpet}` : `Limpet ${limpet} on Node ${node}`;
 

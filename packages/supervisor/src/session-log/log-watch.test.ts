@@ -6,7 +6,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { noStats } from '../base/control-server.ts';
 import { LogWatch } from './log-watch.ts';
 
-const well: LogStats = { bytes: 100, liveBytes: 40, damaged: 0, refused: 0, error: null };
+const usage = { bytes: 0, liveBytes: 0, limitBytes: 0 };
+const well: LogStats = { bytes: 100, liveBytes: 40, usage, evicted: 0, damaged: 0, refused: 0, error: null };
 const workersOf = (...logs: readonly LogStats[]) => logs.map((log) => ({ stats: { ...noStats, log } }));
 
 test('warns once when logs are full on and off, and keeps the count of refusals', () => {

@@ -47,8 +47,8 @@ export class LogWatch {
 
   /** `before`: the previous report of the same worker. */
   record(stats: LogStats, before: LogStats | undefined, nowMs: number): void {
-    const { refused, whyRefused, damaged, error, usage, evicted = 0 } = stats;
-    this.#usage = usage ?? this.#usage;
+    const { refused, whyRefused, damaged, error, usage, evicted } = stats;
+    this.#usage = usage;
     if (isCrowded(this.#usage)) {
       if (nowMs - this.#crowdedAtMs >= quietMs) this.#warn(this.#describeCrowding());
       this.#crowdedAtMs = nowMs;
