@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
-import { assertStarter, type FromSupervisor, type ToSupervisor } from '@limpet/core';
+import { assertStarter, attempt, type FromSupervisor, type ToSupervisor } from '@limpet/core';
 import { listenFd, planDescriptors, redirectFd, restoreNonBlocking, type SocketHandle } from '@limpet/system';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
@@ -16,7 +16,7 @@ export interface BalancerIdentity {
 
 /** Reads `LIMPET_RUN`; null when it is absent or for another role. Throws LIMPET_UPGRADED. */
 export function parseIdentity(text: string | undefined): BalancerIdentity | null {
-  const value = parseJson(text ?? '');
+  const value: unknown = attempt(() => JSON.parse(text ?? ''), null);
   if (typeof value !== 'object' || value === null) return null;
   const { role, name, incarnation, sockets, compileCache } = value as { readonly [key: string]: unknown };
   if ((role !== 'balancer' && role !== 'holder') || typeof name !== 'string' || typeof sockets !== 'string')
@@ -25,14 +25,6 @@ export function parseIdentity(text: string | undefined): BalancerIdentity | null
   return typeof incarnation === 'number'
     ? { role, name, incarnation, sockets, ...(typeof compileCache === 'string' && { compileCache }) }
     : null;
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }
 
 /**

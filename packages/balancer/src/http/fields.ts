@@ -1,4 +1,4 @@
-import { internalPrefix } from '@limpet/core';
+import { internalPrefix, isBlank } from '@limpet/core';
 
 /** Header names by what a proxy must do with them, all lower case. */
 
@@ -103,8 +103,6 @@ export function connectionTokens(value: string): readonly string[] {
   return tokens.filter((token) => token !== '').map((token) => token.toLowerCase());
 }
 
-const isSpace = (code: number): boolean => code === 0x20 || code === 0x09;
-
 /**
  * Strips spaces and tabs. trim() would also strip \v and \xa0, which other parsers keep, and a regular expression would take quadratic time
  * on 16 KiB of spaces.
@@ -112,8 +110,8 @@ const isSpace = (code: number): boolean => code === 0x20 || code === 0x09;
 export function withoutSpace(value: string): string {
   let from = 0;
   let to = value.length;
-  while (from < to && isSpace(value.charCodeAt(from))) from += 1;
-  while (from < to && isSpace(value.charCodeAt(to - 1))) to -= 1;
+  while (from < to && isBlank(value.charCodeAt(from))) from += 1;
+  while (from < to && isBlank(value.charCodeAt(to - 1))) to -= 1;
   return value.slice(from, to);
 }
 

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { LimpetError } from '@limpet/core';
+import { attempt, LimpetError } from '@limpet/core';
 import { describeUntrusted, findUntrusted } from '@limpet/system';
 import { findLine, show } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
@@ -96,12 +96,8 @@ export async function readConfigFile(
 
 /** Matches the default names in any letter case, because an ignored file would silently start the cluster with defaults. */
 export function findConfigFiles(folder: string): readonly string[] {
-  let names: readonly string[] = usualNames;
-  try {
-    names = readdirSync(folder);
-  } catch {
-    // If the folder cannot be listed, only the lower-case names are tried.
-  }
+  // If the folder cannot be listed, only the lower-case names are tried.
+  const names = attempt(() => readdirSync(folder), usualNames);
   return usualNames
     .flatMap((usual) => names.filter((name) => name.toLowerCase() === usual))
     .map((name) => join(folder, name))

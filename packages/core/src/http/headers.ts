@@ -5,7 +5,8 @@
 export const cookieValuesMax = 16;
 
 const equals = 0x3d;
-const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
+/** A space or a tab. */
+export const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
 
 /**
  * Every value of the cookie `name` in a Cookie header, in order, as sent: not percent-decoded, quotes kept. Reads

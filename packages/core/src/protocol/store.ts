@@ -1,3 +1,5 @@
+import { attempt } from '../base/attempt.ts';
+
 /** One server of a repository. */
 export interface RepositoryHost {
   readonly host: string;
@@ -182,14 +184,8 @@ function parseHost(text: string, usual: number): RepositoryHost | null {
 }
 
 /** Decodes a part of the URL. Text that is not valid percent-encoding is taken literally. */
-function decodePart(text: string | undefined): string | null {
-  if (text === undefined || text === '') return null;
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
-}
+const decodePart = (text: string | undefined): string | null =>
+  text ? attempt(() => decodeURIComponent(text), text) : null;
 
 /** From the least to the most alarming. */
 const places = ['store', 'limpet', 'unknown', 'memory'] as const;

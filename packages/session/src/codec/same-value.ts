@@ -2,7 +2,7 @@
  * V8 can write one value in several ways. For example, it writes 20 as a double once that field has held 19.99 in any object of the
  * process. So other bytes do not prove a change, and a request that took them for one would overwrite what a parallel request has stored.
  */
-import type { Encoded } from '@limpet/core';
+import { attempt, type Encoded } from '@limpet/core';
 import { decode, isSameEncoding, serialize, shapeOf } from './codec.ts';
 import { partsOf } from './deep-copy.ts';
 import { isObject } from './tree.ts';
@@ -21,12 +21,8 @@ export function isSameValue(a: Encoded, b: Encoded): boolean {
   const at = firstDifference(a, b);
   const [tagOfA = -1, tagOfB = -1] = [a[at], b[at]];
   if (!alternativeTags.some((tags) => tags.includes(tagOfA) && tags.includes(tagOfB))) return false;
-  try {
-    return isSameDecoded(decode(a), decode(b));
-  } catch {
-    // The bytes may come from a store that has damaged them.
-    return false;
-  }
+  // The bytes may come from a store that has damaged them.
+  return attempt(() => isSameDecoded(decode(a), decode(b)), false);
 }
 
 /** A native call skips a block of this size faster than a loop does. */

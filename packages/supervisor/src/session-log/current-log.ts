@@ -103,11 +103,7 @@ export class CurrentLog {
 
   /** Whether files of this worker's log are gone. */
   isIncomplete(address: string): boolean {
-    try {
-      return hasMissingFiles(join(this.logs, address));
-    } catch {
-      return false;
-    }
+    return attempt(() => hasMissingFiles(join(this.logs, address)), false);
   }
 
   /** Makes the folder again if it was deleted, and returns whether it was. */

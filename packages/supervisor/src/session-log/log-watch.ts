@@ -1,4 +1,4 @@
-import { isCrowded, type LogStats, type LogUsage, liveShares } from '@limpet/core';
+import { attempt, isCrowded, type LogStats, type LogUsage, liveShares } from '@limpet/core';
 import { bytesOfLogs } from '@limpet/session-log';
 import type { WorkerStats } from '../base/control-server.ts';
 
@@ -73,7 +73,7 @@ export class LogWatch {
     const [error] = logs.flatMap((log) => log.error ?? []);
     return {
       folder: this.#folder,
-      bytes: this.#measure(),
+      bytes: attempt(() => bytesOfLogs(this.#folder), this.#usage.bytes),
       liveBytes: this.#usage.liveBytes,
       limitBytes: this.#usage.limitBytes,
       evicted: this.#evicted,
@@ -85,14 +85,6 @@ export class LogWatch {
         ...(this.#damaged === 0 ? [] : [this.#describeDamage(this.#damaged)]),
       ],
     };
-  }
-
-  #measure(): number {
-    try {
-      return bytesOfLogs(this.#folder);
-    } catch {
-      return this.#usage.bytes;
-    }
   }
 
   #describeCrowding(): string {

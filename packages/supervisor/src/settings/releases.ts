@@ -3,6 +3,7 @@ import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type AppOptions, type Config, type ReleaseLink, readEnvFile } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import { type AppProgram, type AppVersion, type DesiredState, initialDesiredState } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
 
@@ -23,13 +24,8 @@ export function inFolder(text: string, release: ReleaseLink | undefined, folder:
   return root === undefined ? text : prefix + join(folder, path.slice(root.length));
 }
 
-function targetOf(release: ReleaseLink | undefined): string | null {
-  try {
-    return release === undefined ? null : realpathSync(release.link);
-  } catch {
-    return null;
-  }
-}
+const targetOf = (release: ReleaseLink | undefined): string | null =>
+  attempt(() => (release === undefined ? null : realpathSync(release.link)), null);
 
 /** Whether a link points to the program's release now. A push tests its release before it moves the link. */
 export const isLinked = ({ release }: AppProgram): boolean => targetOf(release) === release?.folder;

@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http';
+import { attempt } from '@limpet/core';
 import type { MemoryFindings } from './memory-findings.ts';
 import type { StorageSigns } from './storage-signs.ts';
 import { digestUser, isCounter, isOtherUser, namesOf, shareName } from './user-digest.ts';
@@ -221,13 +222,7 @@ export class AccountGuard {
 }
 
 /** A getter of the app's user may throw, and an id may be nothing that JSON knows. Neither may fail the request. */
-function tryDigest(id: unknown, user: unknown): string | null {
-  try {
-    return digestUser(id, user);
-  } catch {
-    return null;
-  }
-}
+const tryDigest = (id: unknown, user: unknown): string | null => attempt(() => digestUser(id, user), null);
 
 const userKey =
   /^(?:(?:current|auth|logged_?in)?_?(?:user|account|member|customer|admin|player)_?(?:id|no|number|index)?|uid)$/i;

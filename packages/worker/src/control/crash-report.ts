@@ -3,7 +3,7 @@ import { channel } from 'node:diagnostics_channel';
 import { closeSync, openSync, statSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
-import { formatAddress, LimpetError, type RequestId, suspicionMs } from '@limpet/core';
+import { attempt, formatAddress, LimpetError, type RequestId, suspicionMs } from '@limpet/core';
 import { exchangeChannel } from '@limpet/session';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from './control-client.ts';
@@ -63,12 +63,9 @@ export class CrashTracer {
   }
 
   #checkLastCrash(): void {
-    let leftMs = 0;
-    try {
-      leftMs = Math.min(suspicionMs, statSync(lastCrashPath(this.#run)).mtimeMs + suspicionMs - Date.now());
-    } catch {
-      // No worker has crashed.
-    }
+    // The file is missing if no worker has crashed.
+    const crashedAtMs = attempt(() => statSync(lastCrashPath(this.#run)).mtimeMs, 0);
+    const leftMs = Math.min(suspicionMs, crashedAtMs + suspicionMs - Date.now());
     if (leftMs <= 0) return;
     const exchanges = channel(exchangeChannel);
     exchanges.bindStore(this.#storage, (exchange) => {

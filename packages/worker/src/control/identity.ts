@@ -1,4 +1,4 @@
-import { assertStarter, LimpetError, type NodeId, parseNodeId } from '@limpet/core';
+import { assertStarter, attempt, LimpetError, type NodeId, parseNodeId } from '@limpet/core';
 
 /** Passed by the supervisor in the environment. It contains no secrets: keys come over the control link. */
 export interface WorkerIdentity {
@@ -34,7 +34,7 @@ export function consumeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
 }
 
 function parseRun(text: string): WorkerIdentity | 'other' | null {
-  const found: unknown = parseJson(text);
+  const found: unknown = attempt(() => JSON.parse(text), null);
   if (typeof found !== 'object' || found === null) return null;
   const { role, name, incarnation, sockets, flags, compileCache, runDir, loadedFiles, command } = found as {
     readonly [key: string]: unknown;
@@ -53,12 +53,4 @@ function parseRun(text: string): WorkerIdentity | 'other' | null {
     ...(typeof loadedFiles === 'string' && { loadedFiles }),
     ...(typeof Object(command).mark === 'string' && { command: command as NonNullable<WorkerIdentity['command']> }),
   };
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }

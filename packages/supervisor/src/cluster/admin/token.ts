@@ -1,6 +1,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { LimpetError } from '@limpet/core';
+import { attempt, LimpetError } from '@limpet/core';
 import { reasonOf } from '../../base/files.ts';
 import { runDirectoryAt } from '../../run-directory/run-directory.ts';
 import { readPrivately, writeNewSecret } from '../../settings/keys.ts';
@@ -47,13 +47,8 @@ export class Token {
 const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
 
 /** The dashboard's URL with the token, for the operator's terminal. The token is in the fragment, which browsers never send. */
-export function signedUrl(runDir: string, adminUrl: string): string {
-  try {
-    return `${adminUrl}/#token=${readToken(runDirectoryAt(runDir).adminToken)}`;
-  } catch {
-    return adminUrl;
-  }
-}
+export const signedUrl = (runDir: string, adminUrl: string): string =>
+  attempt(() => `${adminUrl}/#token=${readToken(runDirectoryAt(runDir).adminToken)}`, adminUrl);
 
 const refusalOf = (file: string, why: string): LimpetError => new LimpetError('LIMPET_SECRET_FILE', { file, why });
 
