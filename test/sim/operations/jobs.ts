@@ -1,5 +1,5 @@
 import { LimpetError, unreachable } from '@limpet/core';
-import { type AppVersion, type JobEffect, type JobEvent, JobMachine, type JobRecord } from '@limpet/supervisor';
+import { type AppVersion, type Job, type JobEffect, type JobEvent, JobMachine } from '@limpet/supervisor';
 import { Process } from '../machine/process.ts';
 import { Rng } from '../machine/rng.ts';
 import type { OperationsSupervisor } from './supervisor.ts';
@@ -58,7 +58,7 @@ export class ModelJobs {
   readonly machine: JobMachine;
   readonly #world: OperationsWorld;
   readonly #supervisor: OperationsSupervisor;
-  readonly #runs = new Map<JobRecord, ModelRun>();
+  readonly #runs = new Map<Job, ModelRun>();
 
   constructor(world: OperationsWorld, supervisor: OperationsSupervisor) {
     this.#world = world;
@@ -148,7 +148,7 @@ export class ModelJobs {
     }
   }
 
-  #start(job: JobRecord, version: AppVersion): void {
+  #start(job: Job, version: AppVersion): void {
     const world = this.#world;
     const { jobs, scheduler } = world;
     const task = taskOf(job.line);
@@ -159,7 +159,7 @@ export class ModelJobs {
     if (jobs.drained.has(job.name)) world.fail('jobs', `${job.name} is started although it is drained`);
     if (!world.isHealed && jobs.rng.chance(0.05)) {
       // Either the spawn has failed, or the write of its record, after which the command does not begin.
-      if (jobs.rng.chance(0.5)) this.machine.recordStart(job, { pid: ++jobs.lastPid, startTime: null });
+      if (jobs.rng.chance(0.5)) this.step({ kind: 'started', job, shell: { pid: ++jobs.lastPid, startTime: null } });
       scheduler.at(0, this.#supervisor.thread, () => this.step({ kind: 'gone', job }));
       return;
     }
@@ -168,12 +168,12 @@ export class ModelJobs {
     jobs.runs = [...jobs.runs, run];
     run.work.whenDead(() => run.shell.die('self', run.work.end?.how ?? '', null));
     if (tasks[task]) scheduler.at(jobs.rng.between(10, 8_000), null, () => run.work.die('self', 'exit 0', null));
-    this.machine.recordStart(job, { pid, startTime: null });
+    this.step({ kind: 'started', job, shell: { pid, startTime: null } });
     jobs.file = JSON.stringify(this.machine.stored);
     this.#follow(job, run);
   }
 
-  #follow(job: JobRecord, run: ModelRun): void {
+  #follow(job: Job, run: ModelRun): void {
     const { shell, work } = run;
     const afterDeath = (process: Process, act: () => void): void => {
       const soon = (): void => void this.#world.scheduler.at(1, this.#supervisor.thread, act);

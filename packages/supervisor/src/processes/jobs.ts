@@ -13,8 +13,15 @@ import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { Audience } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
-import type { JobRecord, JobRun } from '../base/job-record.ts';
-import { type JobCommand, type JobEffect, type JobEvent, JobMachine } from '../rules/job-machine.ts';
+import type { JobRun } from '../base/job-record.ts';
+import {
+  type Job,
+  type JobCommand,
+  type JobEffect,
+  type JobEvent,
+  JobMachine,
+  type JobSurroundings,
+} from '../rules/job-machine.ts';
 import { isScheduled } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
 import { backgroundName, backgroundOf, endOptionsOf, groupOf, readJobs, writeJobs } from '../run-directory/job-file.ts';
@@ -44,8 +51,8 @@ export class Jobs {
   readonly #publicPort: number;
   readonly #machine: JobMachine;
   readonly #releaseJobs: ReleaseJobs;
-  readonly #runs = new Map<JobRecord, LiveRun>();
-  readonly #outputs = new Map<JobRecord, OutputFile>();
+  readonly #runs = new Map<Job, LiveRun>();
+  readonly #outputs = new Map<Job, OutputFile>();
   #isOpened = false;
   #background: Pick<LiveRun, 'group' | 'ending'> | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -57,7 +64,7 @@ export class Jobs {
     this.#machine = new JobMachine(readJobs(environment.run), state);
   }
 
-  get #jobs(): readonly JobRecord[] {
+  get #jobs(): readonly Job[] {
     return this.#isOpened ? this.#machine.stored.jobs : [];
   }
 
@@ -94,7 +101,7 @@ export class Jobs {
     this.#step({ kind: 'open', isTakeover, hasProcesses: (run) => living.includes(run) });
   }
 
-  #inherit(job: JobRecord, run: JobRun): void {
+  #inherit(job: Job, run: JobRun): void {
     const group = groupOf(run);
     if (group.pids.length === 0) return;
     const watch = this.#environment.watch.inherit(run.pid, run.startTime);
@@ -123,7 +130,7 @@ export class Jobs {
     const [lines, { isOfReleases }] = [this.#releaseJobs.currentLines(), this.#releaseJobs];
     const now = { lines, isOfReleases, nowMs: Date.now(), monotonicMs: performance.now() };
     withOneScan(() => {
-      for (const effect of this.#machine.step(event, now)) this.#perform(effect);
+      for (const effect of this.#machine.step(event, now)) this.#perform(effect, now);
     });
     // So that `limpet logs` knows a job before its first run, and an earlier run's background is heard.
     for (const job of this.#jobs) this.#outputOf(job);
@@ -133,11 +140,11 @@ export class Jobs {
       this.#timer = setTimeout(() => this.advance(), Math.min(Math.ceil(waitMs), timerMsMax)).unref();
   }
 
-  #perform(effect: JobEffect): void {
+  #perform(effect: JobEffect, now: JobSurroundings): void {
     const environment = this.#environment;
     switch (effect.kind) {
       case 'start':
-        this.#start(effect.job, effect.version).catch((error: unknown) => {
+        this.#start(effect.job, effect.version, now).catch((error: unknown) => {
           environment.warn(`${effect.job.name} cannot be started: ${reasonOf(error)}`);
           this.#step({ kind: 'gone', job: effect.job });
         });
@@ -174,7 +181,7 @@ export class Jobs {
     }
   }
 
-  #outputOf(job: JobRecord): OutputFile {
+  #outputOf(job: Job): OutputFile {
     const { name: node } = job;
     const output =
       this.#outputs.get(job) ??
@@ -184,11 +191,10 @@ export class Jobs {
   }
 
   /** Records the start in this turn, or rejects. */
-  async #start(job: JobRecord, version: AppVersion): Promise<void> {
+  async #start(job: Job, version: AppVersion, now: JobSurroundings): Promise<void> {
     const environment = this.#environment;
-    const { stored } = this.#machine;
-    stored.mark ??= createMark();
-    const mark = `${stored.mark}/${createMark()}`;
+    const sharedMark = this.#machine.stored.mark ?? createMark();
+    const mark = `${sharedMark}/${createMark()}`;
     const logFd = this.#outputOf(job).lend();
     const command = new ShellCommand(parseJobLine(job.line).command, {
       ...jobLaunch(environment, version, this.#publicPort),
@@ -200,7 +206,7 @@ export class Jobs {
     const { pid } = shell;
     if (pid === undefined) return void (await command.exited);
     const startTime = startTimeOf(pid);
-    const { startedAt } = this.#machine.recordStart(job, { pid, startTime, mark });
+    this.#machine.step({ kind: 'started', job, shell: { pid, startTime, mark }, sharedMark }, now);
     try {
       this.#save(isScheduled(job));
     } catch (error) {
@@ -213,14 +219,14 @@ export class Jobs {
     environment.table.nextIncarnation(job.name);
     void this.#follow(job, { pid, startTime }, command, watch);
     const begins = `${job.name} ${isScheduled(job) ? 'begins a run' : 'starts'}`;
-    writeLog(logFd, `limpet: ${begins} at ${new Date(startedAt).toLocaleString('sv')}\n`);
+    writeLog(logFd, `limpet: ${begins} at ${new Date(now.nowMs).toLocaleString('sv')}\n`);
     shell.stdin?.on('error', () => watch.check()).end('\n');
-    this.#perform({ kind: 'report', text: `${begins} with the code of ${version.name} (pid ${pid})` });
+    this.#perform({ kind: 'report', text: `${begins} with the code of ${version.name} (pid ${pid})` }, now);
   }
 
   /** Tells the machine how the run ends. `watch` is null if its shell has ended already. */
   #follow(
-    job: JobRecord,
+    job: Job,
     { pid, startTime }: Pick<JobRun, 'pid' | 'startTime'>,
     group: ProcessGroup,
     watch: ProcessWatch | null,
@@ -289,7 +295,7 @@ export class Jobs {
   }
 
   describe(audience: Audience): readonly JobStatus[] {
-    const describe = (job: JobRecord): JobStatus => ({
+    const describe = (job: Job): JobStatus => ({
       ...this.#machine.describe(job, Date.now()),
       ...(audience === 'text' && { command: parseJobLine(job.line).command }),
       restarts: isScheduled(job) ? 0 : this.#environment.table.restartsOf(job.name),

@@ -18,6 +18,11 @@ import {
 } from './jobs.ts';
 import type { OperationState } from './operations/state.ts';
 
+type DeepReadonly<Value> = { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> };
+
+/** A job as it looks from outside the machine. */
+export type Job = DeepReadonly<JobRecord>;
+
 /** What the owner can ask of a job. */
 export type JobCommand =
   | { readonly kind: 'restart' | 'drain' | 'undrain'; readonly name: string }
@@ -30,28 +35,30 @@ export type JobEvent =
   | { readonly kind: 'tick' }
   /** A restart of all nodes has begun. Jobs get the new code when it has succeeded. */
   | { readonly kind: 'nodes-restart' }
+  /** Answers the effect `start`, with the same `now`, and has no effects. Store the jobs before the command may begin. */
+  | {
+      readonly kind: 'started';
+      readonly job: Job;
+      readonly shell: Pick<JobRun, 'pid' | 'startTime' | 'mark'>;
+      readonly sharedMark?: string;
+    }
   /** The shell of the run has ended. `how` is as in `JobEnd`. `hasRest`: other processes of the run live. */
-  | { readonly kind: 'exited'; readonly job: JobRecord; readonly how: string; readonly hasRest: boolean }
+  | { readonly kind: 'exited'; readonly job: Job; readonly how: string; readonly hasRest: boolean }
   /** Follows `exited` when the processes that were told to end have gone, and follows a start that has failed. */
-  | { readonly kind: 'gone'; readonly job: JobRecord }
+  | { readonly kind: 'gone'; readonly job: Job }
   /** From now on no job starts. `stop` also ends all runs. */
   | { readonly kind: 'close' | 'stop' };
 
 export type JobEffect =
-  /** To be answered with `recordStart` at once, or with `gone`. */
-  | { readonly kind: 'start'; readonly job: JobRecord; readonly version: AppVersion }
+  /** To be answered with `started` at once, or with `gone`. */
+  | { readonly kind: 'start'; readonly job: Job; readonly version: AppVersion }
   /** Null stands for `--kill-signal`. `wasAsked`: an earlier supervisor has sent that. */
-  | {
-      readonly kind: 'end';
-      readonly job: JobRecord;
-      readonly signal: NodeJS.Signals | null;
-      readonly wasAsked: boolean;
-    }
-  | { readonly kind: 'forget'; readonly job: JobRecord }
+  | { readonly kind: 'end'; readonly job: Job; readonly signal: NodeJS.Signals | null; readonly wasAsked: boolean }
+  | { readonly kind: 'forget'; readonly job: Job }
   | { readonly kind: 'warn' | 'report'; readonly text: string }
   | { readonly kind: 'store'; readonly isDurable: boolean };
 
-interface JobSurroundings {
+export interface JobSurroundings {
   /** The values of `--job`. A reload brings another array. While they are not known, the jobs stay as they are, and none starts. */
   readonly lines: readonly string[] | null;
   /** Each release has its own lines. */
@@ -66,13 +73,13 @@ const takeoverMs = 60_000;
 const knownRunsMax = 1_000;
 
 /**
- * When the jobs of `--job` start and end. Does no I/O.
+ * When the jobs of `--job` start and end. Does no I/O, and only `step` changes its state.
  *
  * Invariant: a job starts only while it has no `run`, and loses that only when its processes have gone, but for those that a scheduled run
  * leaves in the background. Where the rules are in doubt, a job pauses.
  */
 export class JobMachine {
-  readonly stored: StoredJobs;
+  readonly #stored: StoredJobs;
   readonly #state: OperationState;
   #now: JobSurroundings = { lines: [], nowMs: 0, monotonicMs: 0 };
   #effects: JobEffect[] = [];
@@ -90,8 +97,12 @@ export class JobMachine {
   readonly #knownRuns = new Map<string, number>();
 
   constructor(stored: StoredJobs, state: OperationState) {
-    this.stored = stored;
+    this.#stored = stored;
     this.#state = state;
+  }
+
+  get stored(): DeepReadonly<StoredJobs> {
+    return this.#stored;
   }
 
   get mayStart(): boolean {
@@ -100,13 +111,13 @@ export class JobMachine {
 
   /** Whether a job that runs all the time has processes. */
   get hasContinuous(): boolean {
-    return this.stored.jobs.some(({ run }) => run !== null && !isScheduled(run));
+    return this.#stored.jobs.some(({ run }) => run !== null && !isScheduled(run));
   }
 
   /** The time from the last step until a tick is due; infinity if none is. */
   get waitMs(): number {
     const { nowMs, monotonicMs } = this.#now;
-    const waitsMs = (this.#isOpen ? this.stored.jobs : []).flatMap((job) => [
+    const waitsMs = (this.#isOpen ? this.#stored.jobs : []).flatMap((job) => [
       this.#dueAtOf(job) - nowMs,
       (this.#pauses.get(job) ?? 0) - monotonicMs,
     ]);
@@ -118,21 +129,15 @@ export class JobMachine {
     this.#now = now;
     this.#effects = [];
     this.#apply(event);
-    if (this.#isOpen) this.#advance();
+    if (this.#isOpen && event.kind !== 'started') this.#advance();
     // The file has all jobs, so one write is enough for a step that changes many.
     const stores = this.#effects.filter((effect) => effect.kind === 'store');
     const store = stores.find(({ isDurable }) => isDurable) ?? stores[0];
     return [...this.#effects.filter(({ kind }) => kind !== 'store'), ...(store ? [store] : [])];
   }
 
-  /** Call in the turn of the effect `start`, and store the result before the command may begin. */
-  recordStart(job: JobRecord, shell: Pick<JobRun, 'pid' | 'startTime' | 'mark'>): JobRun {
-    job.run = { ...shell, line: job.line, code: this.#code ?? '', startedAt: this.#now.nowMs, isStopping: false };
-    return job.run;
-  }
-
   #apply(event: JobEvent): void {
-    const { stored } = this;
+    const stored = this.#stored;
     switch (event.kind) {
       case 'open':
         this.#open(event);
@@ -142,8 +147,11 @@ export class JobMachine {
         stored.isRestarting = true;
         this.#store();
         break;
+      case 'started':
+        this.#onStart(event.job, event);
+        break;
       case 'exited':
-        this.#onExit(event);
+        this.#onExit(event.job, event);
         break;
       case 'gone':
         this.#onGone(event.job);
@@ -181,7 +189,7 @@ export class JobMachine {
   }
 
   #open({ isTakeover, hasProcesses }: JobEvent & { readonly kind: 'open' }): void {
-    const { stored } = this;
+    const stored = this.#stored;
     const { lines, nowMs } = this.#now;
     if (!isTakeover) {
       // A job may have outlived all nodes. The new ones run the code that is on disk now.
@@ -206,7 +214,12 @@ export class JobMachine {
     return { atMs: this.#now.nowMs, how, hasFailed, wasAsked: run?.isStopping === true };
   }
 
-  #onExit({ job, how, hasRest }: JobEvent & { readonly kind: 'exited' }): void {
+  #onStart(job: JobRecord, { shell, sharedMark }: JobEvent & { readonly kind: 'started' }): void {
+    this.#stored.mark ??= sharedMark;
+    job.run = { ...shell, line: job.line, code: this.#code ?? '', startedAt: this.#now.nowMs, isStopping: false };
+  }
+
+  #onExit(job: JobRecord, { how, hasRest }: JobEvent & { readonly kind: 'exited' }): void {
     const { run } = job;
     if (run === null) return;
     run.exit ??= this.#exitOf(job, how);
@@ -225,9 +238,9 @@ export class JobMachine {
   }
 
   #find(name: string): JobRecord {
-    const job = this.stored.jobs.find((one) => one.name === name);
+    const job = this.#stored.jobs.find((one) => one.name === name);
     if (job !== undefined) return job;
-    const names = this.stored.jobs.map((one) => one.name).join(', ');
+    const names = this.#stored.jobs.map((one) => one.name).join(', ');
     throw badCommand(`there is no job ${name}; the jobs are ${names || 'given with --job'}`);
   }
 
@@ -266,7 +279,7 @@ export class JobMachine {
     this.#followCode();
     const { nowMs, monotonicMs } = this.#now;
     const version = this.#version;
-    for (const job of this.stored.jobs) {
+    for (const job of this.#stored.jobs) {
       const pauseEndsAtMs = this.#pauses.get(job) ?? 0;
       const step = decideJob(job, {
         nowMs,
@@ -292,7 +305,7 @@ export class JobMachine {
   }
 
   #followLines(): void {
-    const { stored } = this;
+    const stored = this.#stored;
     const { lines } = this.#now;
     const before = stored.jobs;
     if (lines === null) return;
@@ -304,7 +317,7 @@ export class JobMachine {
   }
 
   #applyLines(lines: readonly string[]): void {
-    const { stored } = this;
+    const stored = this.#stored;
     const before = stored.jobs;
     stored.jobs = applyLines(before, lines, this.#now.nowMs);
     if (this.#now.isOfReleases) stored.absentDrained = keepDrains(before, stored.jobs, stored.absentDrained ?? []);
@@ -313,7 +326,7 @@ export class JobMachine {
   #followCode(): void {
     const { desired, workers, lastRecall, abandonedRestart } = this.#state;
     const { restarts, rollout } = desired.now;
-    const { stored } = this;
+    const stored = this.#stored;
     if (stored.isRestarting && desired.dueRestarts.length === 0) {
       stored.isRestarting = false;
       if (abandonedRestart === null) stored.restarts += 1;
@@ -333,7 +346,7 @@ export class JobMachine {
 
   /** Another job, whose run may be this one's from before an edit. */
   #findAwaited(job: JobRecord): JobRecord | undefined {
-    return this.stored.jobs.find((other) => other !== job && other.run?.awaitedBy?.includes(job.name));
+    return this.#stored.jobs.find((other) => other !== job && other.run?.awaitedBy?.includes(job.name));
   }
 
   #nextRun(schedule: string | null, afterMs: number): number {
@@ -355,7 +368,7 @@ export class JobMachine {
     return this.#nextRun(parseJobLine(line).schedule ?? parseJobLine(run.line).schedule, run.startedAt) <= nowMs;
   }
 
-  describe(job: JobRecord, nowMs: number): Omit<JobStatus, 'command' | 'restarts' | 'memoryBytes'> {
+  describe(job: Job, nowMs: number): Omit<JobStatus, 'command' | 'restarts' | 'memoryBytes'> {
     const { run, isDrained } = job;
     const isOverdue = this.#isOverdue(job, nowMs);
     const failure = findJobFailure(job, nowMs, isOverdue);
