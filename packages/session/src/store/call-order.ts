@@ -1,4 +1,3 @@
-import { type SessionId, TransientMap } from '@limpet/core';
 import { setImmediate } from '../engine/deferral.ts';
 
 /** Whoever makes store calls: a request, or all code outside of requests. */
@@ -16,45 +15,6 @@ export const andThen = <Value, Result>(
   value: Pending<Value>,
   next: (value: Value) => Pending<Result>,
 ): Pending<Result> => (value instanceof Promise ? value.then(next) : next(value));
-
-const ignore = (): void => {};
-
-/**
- * Keeps the order of a memory store, in which each call is done before the next begins, although a call may have to wait for another
- * process. Calls on different sessions run side by side.
- */
-export class CallOrder {
-  /** The latest unfinished call on each session. */
-  readonly #pending = new TransientMap<SessionId, Promise<unknown>>();
-
-  /** Whether a call on this session would run at once. */
-  isIdle({ barrier }: Caller, id: SessionId): boolean {
-    return barrier === null && this.#pending.get(id) === undefined;
-  }
-
-  /** Runs `work` when the earlier calls on this session are done; synchronously if there are none. */
-  onSession<Result>({ barrier }: Caller, id: SessionId, work: () => Pending<Result>): Pending<Result> {
-    const before = this.#pending.get(id);
-    const result = before === undefined && barrier === null ? work() : Promise.all([before, barrier]).then(work);
-    if (!(result instanceof Promise)) return result;
-    const done: Promise<unknown> = result
-      .then(ignore, ignore)
-      .then(() => this.#pending.get(id) === done && this.#pending.delete(id));
-    this.#pending.set(id, done);
-    return result;
-  }
-
-  /** Runs `work` when all earlier calls are done. Other callers do not wait for it, because it may take long. */
-  onAll<Result>(caller: Caller, work: () => Promise<Result>): Promise<Result> {
-    const before = [...this.#pending.values(), ...(caller.barrier === null ? [] : [caller.barrier])];
-    const result = before.length === 0 ? work() : Promise.all(before).then(work);
-    const barrier = result.then(ignore, ignore).then(() => {
-      if (caller.barrier === barrier) caller.barrier = null;
-    });
-    caller.barrier = barrier;
-    return result;
-  }
-}
 
 /** Gets the error or the result of a call. */
 export type StoreCallback<Result = unknown> = (error: unknown, result?: Result) => void;

@@ -16,9 +16,9 @@ import type { StoreRules } from './store-rules.ts';
 export interface RequestStore {
   readonly rules: StoreRules;
   readonly commits: StoreCommits;
+  readonly calls: { releaseHeldWrite(request: StoreRequest, response: Uint8Array | null): void };
   /** Stores the changes that the middleware would save too late or never. */
   saveUnsaved(request: StoreRequest): void;
-  releaseHeldWrite(request: StoreRequest, response: Uint8Array | null): void;
 }
 
 /** A call whose change is not stored. `isTold`: the app has got the error. */
@@ -58,7 +58,7 @@ export class StoreRequest implements Participant, Caller {
   readonly res: ServerResponse;
   readonly context: StoreContext;
 
-  // ——— Written by `call-order.ts`, which makes the request's calls finish in the order in which it has made them ———
+  // ——— Written by `StoreCalls`, which makes the request's calls finish in the order in which it has made them ———
 
   /** Resolves when the request's latest call has called back; null if no call is pending. */
   last: Promise<void> | null = null;
@@ -263,7 +263,7 @@ export class StoreRequest implements Participant, Caller {
     if (this.res.writableEnded || this.#jsonError() === null) this.#store.saveUnsaved(this);
     else this.failed(null, unstorable, false);
     // A response that may still be refused must not be stored.
-    this.#store.releaseHeldWrite(this, this.last === null && this.#failures.length === 0 ? response : null);
+    this.#store.calls.releaseHeldWrite(this, this.last === null && this.#failures.length === 0 ? response : null);
     if (this.last === null) return this.#conclude(response);
     return this.#whenDone().then(() => this.#conclude(response));
   }
