@@ -51,9 +51,16 @@ export const residentMb = (pid) =>
 
 /**
  * Starts a cluster with the tests' launcher. `file` is the app, or null if there are only upstreams. `bin` is the command of another
- * installation. `folder` is the working directory.
+ * installation. `folder` is the working directory. `through` is a command that runs the supervisor.
  */
-export async function startCluster(env = {}, flags = [], folder = null, file = app, bin = launcher.limpetBin) {
+export async function startCluster(
+  env = {},
+  flags = [],
+  folder = null,
+  file = app,
+  bin = launcher.limpetBin,
+  through = [],
+) {
   const counts = ['--nodes', '--balancers'];
   const [nodes, balancers] = counts.map((flag) =>
     flags.includes(flag) ? Number(flags[flags.indexOf(flag) + 1]) : undefined,
@@ -66,7 +73,7 @@ export async function startCluster(env = {}, flags = [], folder = null, file = a
     // The programs that Limpet is compared with get this process's environment.
     env: { NODE_ENV: process.env.NODE_ENV, ...env },
     folder: folder ?? undefined,
-    through: ([node, , ...words]) => [node, bin, ...words],
+    through: ([node, , ...words]) => [...through, node, bin, ...words],
   });
   const command = (...words) => run(process.execPath, [bin, ...words, '--run-dir', cluster.runDir]);
   const { url, supervisor, status, stop } = cluster;

@@ -1,5 +1,5 @@
 // Starts nginx, with round robin, in front of several processes of an app.
-import { execFileSync, fork, spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:https';
 import { connect, createServer } from 'node:net';
@@ -22,11 +22,16 @@ const message = (child) =>
     child.once('exit', (code) => reject(new Error(`ended with ${code}`)));
   });
 
+const spawnWords = ([program, ...words], options) => spawn(program, words, options);
+
 /** Each process listens on a Unix socket. */
-async function startBackends(folder, { file, env, nodes }) {
+async function startBackends(folder, { file, env, nodes }, through) {
   const backends = [];
   for (let name = 1; name <= nodes; name += 1) {
-    const child = fork(file, { env: { ...process.env, ...env, SOCKET: join(folder, `${name}.sock`) } });
+    const child = spawnWords([...through, process.execPath, file], {
+      env: { ...process.env, ...env, SOCKET: join(folder, `${name}.sock`) },
+      stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
+    });
     backends.push({ child, address: await message(child) });
   }
   return backends;
@@ -83,18 +88,18 @@ const nginxConfiguration = (port, backends, tls, { keepAlive = true, perServer =
   return isSite ? asSiteServer(whole) : whole;
 };
 
-/** The result is null if nginx is not installed. */
-export async function startNginx(tls, app, settings) {
+/** The result is null if nginx is not installed. `through` is a command that runs nginx and each process of the app. */
+export async function startNginx(tls, app, { through = [], ...settings }) {
   try {
     execFileSync('nginx', ['-v'], { stdio: 'ignore' });
   } catch {
     return null;
   }
   const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
-  const backends = await startBackends(folder, app);
+  const backends = await startBackends(folder, app, through);
   const port = await freePort();
   writeFileSync(join(folder, 'configuration'), nginxConfiguration(port, backends, tls, settings));
-  const child = spawn('nginx', nginxArguments('configuration'), {
+  const child = spawnWords([...through, 'nginx', ...nginxArguments('configuration')], {
     cwd: folder,
     stdio: ['ignore', 'ignore', 'inherit'],
   });

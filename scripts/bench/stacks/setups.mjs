@@ -28,9 +28,9 @@ export function copyBuild(clone, file = appFile) {
 }
 
 /** `build`: a folder from `copyBuild`. */
-export async function startLimpet(env, { build = null, file: own = appFile, nodes = 2, flags = [] } = {}) {
+export async function startLimpet(env, { build = null, file: own = appFile, nodes = 2, flags = [], through } = {}) {
   const [file, bin] = build === null ? [own] : [join(build, 'app.mjs'), join(build, 'packages/limpet/bin/limpet.js')];
-  const cluster = await startCluster(env, ['--nodes', String(nodes), ...flags], null, file, bin);
+  const cluster = await startCluster(env, ['--nodes', String(nodes), ...flags], null, file, bin, through);
   const status = await cluster.status();
   const pidsOf = (processes) => processes.map(({ pid }) => pid);
   return {
