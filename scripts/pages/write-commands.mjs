@@ -35,9 +35,9 @@ const findingOptions = ['runDir', 'config'];
 
 /** The options of `limpet start` that a command takes besides those. */
 function formatOptions({ options }) {
-  if (options.length === optionNames.length) return 'It takes every [option](configuration.md).';
+  if (options.length === optionNames.length) return 'It accepts every [option](configuration.md).';
   if (options.every((name) => findingOptions.includes(name))) return '';
-  return `It takes these [options](configuration.md): ${listOf(options.map((name) => code(flagOf(name))))}.`;
+  return `It accepts these [options](configuration.md): ${listOf(options.map((name) => code(flagOf(name))))}.`;
 }
 
 const groups = Object.entries(commandGroups);
@@ -78,15 +78,19 @@ export const commandsPage = () => `<!-- npm run docs writes this page from the h
 
 In your project, run the commands with \`npx\`, as in \`npx limpet kill n2\`. In a clone of Limpet's source, use \`npm run kill -- n2\`. Add \`-h\` to a command to see examples.
 
+A _node_ is one instance of your app, such as \`n2\`, and its _worker_ is the process that runs it. A session's _buddy_ is the node that takes over if the session's own node dies. A _trial_ is a startup check of new code, which Limpet runs before it stops your only node. The [glossary](glossary.md) explains the other terms.
+
 | task | commands |
 |---|---|
 ${groups.map(formatIndexRow).join('\n')}
 
-A command exits with 0 if it has succeeded, with 1 if it has failed, and with 2 if you have used it wrongly. With \`--json\`, it prints JSON instead of text. Only ${namesWhere(({ flags }) => !flags.some(isJson))} lack that flag.
+A command exits with 0 on success, 1 on failure, and 2 on a usage error. With \`--json\`, it prints JSON instead of text. Only ${namesWhere(({ flags }) => !flags.some(isJson))} lack that flag.
 
-A command finds the running cluster through the cluster's run directory. That is \`.limpet\` in the working directory or in the nearest folder above it. For any other, give the command \`--run-dir\`, or \`--config\` with a file that sets it. If you have installed [a service](production.md), commands find it from any folder but another app's. Of several services, they take the one in whose folder you are, or the one that \`--service <name>\` names.
+Commands find the running cluster through its _run directory_, where the cluster keeps its state. They look for \`.limpet\` in the working directory, and then in each parent folder. To use a different run directory, pass \`--run-dir\`, or pass \`--config\` with a file that sets it.
 
-Whoever has a session's id or cookie can use the session. So where a command takes one, you can write \`-\` in its place and pass it on standard input, which keeps it out of the process list.
+If you have installed [a service](production.md), commands find it from any folder except another app's. If you have several services, run the command in the folder of the one you want, or pass \`--service <name>\`.
+
+Anyone who has a session's id or cookie can use that session, and other users of the machine can see a command's arguments. To keep an id or cookie private, write \`-\` in its place and pass the value on standard input.
 
 ${groups.map(([task, some]) => `## ${task}\n\n${some.map(formatCommand).join('\n\n')}`).join('\n\n')}
 `;

@@ -109,12 +109,12 @@ const defaults = {
   idle: (value) => `14 days with express-session; ${value} with Limpet's own sessions`,
   absolute: (value) => `none with express-session; ${value} with Limpet's own sessions`,
   cookie: (value) => `the app's own name with express-session; ${value} with Limpet's own sessions`,
-  hangTimeout: (value) => `${value}; never for a cluster's only node`,
+  hangTimeout: (value) => `${value}; never if the cluster has only one node`,
   deadline: (value) => `${value}, and longer while no node is ready`,
   stopTimeout: () => '`6s`; `60s` in a service',
   sessionSync: (value) => `${value}; \`1s\` in a service`,
   nodeRequests: (value) => `${value}, for no limit`,
-  sendTimeout: () => 'one hour; 30 s while connections or memory are short',
+  sendTimeout: () => 'one hour; 30 s while the balancer is low on connections or memory',
   sessionLogBytes: () => 'a quarter of the memory',
   log: () => '`pretty` on a terminal, otherwise `json`',
 };
@@ -169,14 +169,16 @@ export const configurationPage = () => `<!-- npm run docs writes this page from 
 
 # Options
 
-You can give each option as a flag (\`--admin-port\`), as an environment variable (\`LIMPET_ADMIN_PORT\`), or as a key of [the configuration file](#the-file) (\`adminPort\`).
+You can set each option as a flag (\`--admin-port\`), as an environment variable (\`LIMPET_ADMIN_PORT\`), or as a key of [the configuration file](#the-file) (\`adminPort\`).
 A flag overrides the variable, the variable overrides the file, and the file overrides a [preset](#presets). [Values](#values) says how to write times, sizes and lists.
 
-The column "default" gives what an app with express-session gets. The same goes for @fastify/session.
+The "default" column shows the value for an app that uses express-session or @fastify/session.
+
+A _node_ is one instance of your app, and its _worker_ is the process that runs it. A _balancer_ is the reverse proxy that forwards requests to the nodes. The default session store is called \`buddy\` because each session has a _buddy_: a second node that takes over if the first one dies. The [glossary](glossary.md) explains the other terms.
 
 ## The first ten
 
-Most apps need no other options than these.
+Most apps need only these options.
 
 ${optionTable(groups.first)}
 
@@ -190,7 +192,7 @@ The other options are grouped by task:
 ## The file
 
 Limpet reads \`limpet.config.yaml\` in the working directory, or the file that you name with \`--config\`. The name may also end in \`.yml\`, \`.json\`, \`.jsonc\` or \`.mjs\`.
-A relative path in the file starts at the file's folder. With the first line of this example, your editor can complete and check the keys:
+Paths in the file are relative to the file's folder. The first line of this example lets your editor complete and check the keys:
 
 \`\`\`yaml
 # yaml-language-server: $schema=./node_modules/limpet/config.schema.json
@@ -206,14 +208,16 @@ replayable:
 - A JSON file names the schema under the key \`"$schema"\`. It may have comments and trailing commas.
 - A \`.mjs\` file exports the settings as its default export.
 - A file that contains a password must have mode 0600.
-- This file and each \`--env-file\` may have 1 MiB, and one variable 128 KiB. Values are UTF-8, and nested at most 32 deep. An \`--env-file\` may have 1,000 blank lines in a row.
+- This file and each \`--env-file\` are limited to 1 MiB, and each environment variable to 128 KiB.
+- Values must be UTF-8, and may be nested up to 32 levels deep.
+- An \`--env-file\` may have up to 1,000 blank lines in a row.
 - You may also write a key as \`admin-port\` or \`admin_port\`.
 
 After you have changed the file, \`limpet reload\` [applies it to the running cluster](production.md#change-the-configuration).
 
 ### Check your settings
 
-[\`limpet check\`](commands.md#limpet-check) prints the settings of the next start, and says where each comes from.
+[\`limpet check\`](commands.md#limpet-check) prints the settings that the next start would use, and where each one comes from.
 If \`limpet start\` would refuse your settings, \`limpet check\` lists the problems:
 
 \`\`\`text
@@ -227,8 +231,8 @@ limpet: these arguments or settings cannot be used:
 
 | value | written like | what it means |
 |---|---|---|
-| time | \`500ms\`, \`10s\`, \`30m\`, \`12h\`, \`2d\`, \`1w\`, \`90 min\`, \`1m30s\` | \`m\` is a minute. A number without a unit counts milliseconds. |
-| size | \`512\`, \`16k\`, \`10m\`, \`1.5g\`, \`10MB\`, \`10 MiB\` | Every unit counts in steps of 1024, so \`10m\`, \`10MB\` and \`10MiB\` are all 10,485,760 bytes. A number without a unit counts bytes. |
+| time | \`500ms\`, \`10s\`, \`30m\`, \`12h\`, \`2d\`, \`1w\`, \`90 min\`, \`1m30s\` | \`m\` is a minute. A number without a unit is in milliseconds. |
+| size | \`512\`, \`16k\`, \`10m\`, \`1.5g\`, \`10MB\`, \`10 MiB\` | All units are powers of 1024, so \`10m\`, \`10MB\` and \`10MiB\` are all 10,485,760 bytes. A number without a unit is in bytes. |
 | switch | \`true\`, \`yes\`, \`on\` or \`1\`; \`false\`, \`no\`, \`off\` or \`0\` | On a command line, \`--watch\` alone means \`true\`, and \`--watch=false\` overrides a \`true\` in the file. Where 0 turns a limit off, you may also write \`off\`. |
 | list | an array in a file, commas in a variable, a repeated flag | |
 
@@ -238,7 +242,7 @@ A value that has several keys also fits on one line. For example, \`/health;ever
 
 ${optionTable(groups.presets)}
 
-If you give several presets, a later one overrides an earlier one. A [pool](backends.md#pools-paths-and-headers) can have its own preset, such as \`tomcat\`.
+If you use several presets, a later one overrides an earlier one. A [pool](backends.md#pools-paths-and-headers) can have its own preset, such as \`tomcat\`.
 
 ${presetTable()}
 
@@ -278,7 +282,7 @@ ${optionTable(groups.https)}
 
 ## Run behind a proxy
 
-First give the proxy's address to \`--trust-proxy\`.
+First pass the proxy's address to \`--trust-proxy\`.
 
 ${optionTable(groups.proxy)}
 
@@ -307,13 +311,13 @@ const upstreamsHeading = '\n## Options\n';
 export const backendsPage = (page) => `${page.split(upstreamsHeading)[0]}${upstreamsHeading}
 <!-- npm run docs writes the rest of this page from the table of options. -->
 
-You give these like [all other options](configuration.md). They apply to the upstreams of \`--upstream\`, and are the defaults of every pool.
+You set these in the same way as [all other options](configuration.md). They apply to the servers in \`--upstream\`, and are the defaults for every pool.
 
 ${optionTable([...groups.upstreams, ...groups.pools])}
 
 ### Keys of a pool
 
-A pool takes \`upstream\`, the options above, and these keys:
+A pool accepts \`upstream\`, the options above, and these keys:
 
 ${table(ownFields, oneName)}
 
@@ -331,13 +335,13 @@ ${stickinessTable()}
 
 ### Keys of versions
 
-Give shares such as \`v2=5\`, or an object with these keys:
+Write shares such as \`v2=5\`, or an object with these keys:
 
 ${table(versionsShape.fields, oneName)}
 
 ### Keys of a health check
 
-Give \`off\`, a path, or an object with these keys:
+Write \`off\`, a path, or an object with these keys:
 
 ${table(healthCheckShape.fields, oneName)}
 `;

@@ -8,15 +8,15 @@ import { code } from './markdown-text.mjs';
 const remedies = [
   [
     ['LIMPET_ALL_NODES_FAILED'],
-    'The app has failed at every start. See [The app does not start](troubleshooting.md#the-app-does-not-start).',
+    'The app failed every time Limpet started it. See [The app does not start](troubleshooting.md#the-app-does-not-start).',
   ],
   [
     ['LIMPET_NO_NODE', 'LIMPET_NOT_EXECUTED', 'LIMPET_NOT_ANSWERED'],
-    'No node or upstream has served the request in time. `limpet status` shows which are down, and why. The client can send the request again.',
+    'No node or upstream served the request in time. `limpet status` shows which are down, and why. The client can send the request again.',
   ],
   [
     ['LIMPET_UNKNOWN', 'LIMPET_EXECUTED', 'LIMPET_REPEATED'],
-    'The worker has died or closed the connection during the request. [A replayable route](guarantees.md#replayable-routes) lets Limpet retry more of such requests.',
+    'The worker died or closed the connection during the request. To let Limpet retry more of these requests, declare [replayable routes](guarantees.md#replayable-routes).',
   ],
   [
     ['LIMPET_HANDED_OVER'],
@@ -28,19 +28,16 @@ const remedies = [
   ],
   [
     ['LIMPET_NO_ANSWER'],
-    'The response has not begun within `--response-timeout`, or for an upstream within `--upstream-timeout`.',
+    'The response did not begin within `--response-timeout`, or within `--upstream-timeout` for an upstream.',
   ],
-  [
-    ['LIMPET_UNKNOWN_ANSWER'],
-    "The app has sent [an invalid response](http.md#responses). Limpet's output has the reason.",
-  ],
+  [['LIMPET_UNKNOWN_ANSWER'], "The app sent [an invalid response](http.md#responses). Limpet's logs show the reason."],
   [
     ['LIMPET_OVERLOADED'],
     'Requests arrive [faster than the app serves them](http.md#overload), or the balancer has [no connection left](http.md#limits) for them.',
   ],
   [
     ['LIMPET_NODE_FULL', 'LIMPET_NOT_KEPT'],
-    'There are too many sessions, or one is too large. Raise [the limit](sessions.md#limits) that the output names.',
+    'There are too many sessions, or one is too large. Raise [the limit](sessions.md#limits) that the logs mention.',
   ],
   [
     [
@@ -50,11 +47,11 @@ const remedies = [
       'LIMPET_TARGET_TOO_LONG',
       'LIMPET_REQUEST_TIMEOUT',
     ],
-    'The request has exceeded [a limit on clients](configuration.md#client-limits). `limpet status` names the option.',
+    'The request exceeded [a limit on clients](configuration.md#client-limits). `limpet status` names the option.',
   ],
   [
     ['LIMPET_OVERTAKEN'],
-    'Two nodes have changed the same attribute in [an external store](stores.md#redis-and-valkey). A sticky load balancer in front makes that rare.',
+    'Two nodes changed the same attribute in [an external store](stores.md#redis-and-valkey). A sticky load balancer in front makes that rare.',
   ],
   [
     ['LIMPET_SESSION_SCHEMA'],
@@ -62,7 +59,7 @@ const remedies = [
   ],
   [
     ['LIMPET_GONE', 'LIMPET_SESSION_GONE'],
-    'Another request of the same user has signed out, or has signed in and so got a new session, while this one was running.',
+    'While this request was running, the user signed out in another request, or signed in and got a new session.',
   ],
   [
     ['LIMPET_ROUTE_LOCKED'],
@@ -70,7 +67,7 @@ const remedies = [
   ],
   [
     ['LIMPET_DEADLINE'],
-    'A node or [an external store](stores.md#when-redis-fails) has not replied in time. Look at `limpet status`, and try again.',
+    'A node or [an external store](stores.md#when-redis-fails) did not reply in time. Check `limpet status`, and try again.',
   ],
   [
     [
@@ -95,9 +92,11 @@ Every error has a stable code, such as \`LIMPET_PORT_IN_USE\`, and most messages
 
 A program finds the code in \`error.code\` of a \`LimpetError\`, in the output of a command with \`--json\`, and in the JSON body of an error response. The header [\`Limpet-Outcome\`](guarantees.md#outcomes) tells a client whether it may send its request again.
 
+A _node_ is one instance of your app, and its _worker_ is the process that runs it. The [glossary](glossary.md) explains the other terms.
+
 ## Errors whose message names no remedy
 
-Your site's visitors can read most of these messages, so the messages name no nodes, files or options.
+Your site's visitors can read most of these messages, so the messages do not mention specific nodes, files or options.
 
 | code | cause and remedy |
 |---|---|
@@ -105,7 +104,7 @@ ${remedies.map(([names, text]) => `| ${names.map(code).join(', ')} | ${text} |`)
 
 ## Warnings
 
-These warnings appear in a worker's output and in \`process.on('warning')\`.
+These warnings appear in a worker's log and in \`process.on('warning')\`.
 
 | code | cause |
 |---|---|

@@ -155,7 +155,7 @@ describe('an app that responds first', () => {
     const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
     upload?.stream.write(Buffer.alloc(3_000_000));
     await operate(cluster, 'restart');
-    expect(cluster.output()).not.toContain('request was cut');
+    expect(cluster.output()).not.toMatch(/request was (?:cut|aborted)/);
   });
 });
 
@@ -209,5 +209,5 @@ test('a stop waits only for some seconds for a body that the app never reads on,
   const upload = await clients['HTTP/1.1']?.('/refuse/200/pause', Buffer.alloc(1_000), 5_000_000);
   upload?.stream.end(Buffer.alloc(4_999_000));
   await operate(cluster, 'stop');
-  expect(cluster.output()).not.toContain('request was cut');
+  expect(cluster.output()).not.toMatch(/request was (?:cut|aborted)/);
 });

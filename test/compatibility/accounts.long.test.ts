@@ -45,14 +45,14 @@ describe('the guard for Passport', () => {
       await restart();
       expect(await nameOf(ann)).toBe('xia');
       // Limpet can search a file for the new name, but not a service.
-      const expected = ACCOUNTS === 'service' ? [expect.stringContaining('may be a rename')] : [];
+      const expected = ACCOUNTS === 'service' ? [expect.stringContaining('may have been renamed')] : [];
       await expect.poll(warnings).toEqual(expected);
     },
   );
 
   test.each([
-    ['ends the sign-in of a stranger', 'nothing', 'nobody', 'that sign-in was ended'],
-    ['ends the sign-in of a stranger', 'sqlite', 'nobody', 'that sign-in was ended'],
+    ['ends the sign-in of a stranger', 'nothing', 'nobody', 'that user was signed out'],
+    ['ends the sign-in of a stranger', 'sqlite', 'nobody', 'that user was signed out'],
     ['only warns', 'service', 'xia', "users get each other's accounts"],
   ])('%s if accounts are in memory, and the app also uses %s', async (_, OTHER, name, warning) => {
     const { post, restart, warnings } = await start({ OTHER });

@@ -48,7 +48,7 @@ describe('accounts that an app numbers', () => {
     for (let count = 0; count < 3; count++) expect(await nameOf(cat)).toBe('failed');
     await expect
       .poll(() => warningsOf(cluster))
-      .toEqual([expect.stringContaining('means another person'), expect.stringContaining('keeps failing')]);
+      .toEqual([expect.stringContaining('belongs to a different person'), expect.stringContaining('keeps failing')]);
     // The errors have not ended the sign-in.
     await post('/join/cat');
     expect(await nameOf(cat)).toBe('cat');

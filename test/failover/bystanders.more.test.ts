@@ -106,6 +106,6 @@ describe.concurrent('an app that closes its server while a stream is open', () =
       await waitUntil(async () => !(await isServedByOld()), { timeout: 60_000 });
       expect((await user.post('/')).json<Visit>().visits).toBe((before[at]?.visits ?? 0) + 1);
     }
-    expect(countLines(cluster, 'a request may have ended the node')).toBe(0);
+    expect(countLines(cluster, 'a request may have crashed the node')).toBe(0);
   });
 });

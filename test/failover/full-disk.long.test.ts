@@ -143,7 +143,7 @@ test('a full session log refuses and counts changes, warns once, keeps acknowled
   await waitUntil(async () => (await cluster.status()).sessionLog?.refused === 2, {
     what: 'the refusals in the status',
   });
-  const problem = /session log in \/dev\/shm\/limpet-log-.*make room there.*--session-log/;
+  const problem = /session log in \/dev\/shm\/limpet-log-.*free some space there.*--session-log/;
   expect((await runLimpet(['status', '--run-dir', cluster.runDir])).stdout).toMatch(problem);
   const metrics = await (await fetch(new URL('/metrics', cluster.adminUrl))).text();
   expect(metrics).toContain('limpet_session_log_refused_total 2');

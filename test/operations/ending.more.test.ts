@@ -68,7 +68,7 @@ describe.concurrent('limpet stop', () => {
   test('says how many requests it has cut, and which option gives them more time', async () => {
     const cluster = await start('--stop-timeout', '200ms');
     const order = await beginOrder(cluster);
-    const said = /1 running request was cut .*--stop-timeout/;
+    const said = /1 running request was aborted .*--stop-timeout/;
     expect(await stop(cluster)).toEqual({ code: 0, stdout: 'stopped\n', stderr: expect.stringMatching(said) });
     expect(await order.result).toBe('cut');
     expect(cluster.output()).toMatch(said);
@@ -284,6 +284,6 @@ describe("the app's child process", () => {
     writeFileSync(join(folder, 'store.cjs'), store.replace('process.exit()', '0'));
     const cluster = await startCluster({ app: 'app.cjs', folder, nodes: 1, flags: ['--kill-timeout', '1s'] });
     expect((await stop(cluster)).code).toBe(0);
-    expect(cluster.output()).toContain('a child process of n1 has not ended after SIGTERM, and was killed');
+    expect(cluster.output()).toContain('a child process of n1 did not exit after SIGTERM, and was killed');
   });
 });

@@ -79,7 +79,7 @@ describe('a migration that outlasts --ready-timeout', () => {
   test('gives the app its SIGTERM in a restart of the only node, which stays down until the next restart', async () => {
     const cluster = await startCluster({ app, nodes: 1, flags });
     mark(cluster, 'pending', 'handles');
-    expect(await run(cluster, 'restart')).toMatchObject(failure(/\(--ready-timeout\)\. It ended after SIGTERM/));
+    expect(await run(cluster, 'restart')).toMatchObject(failure(/\(--ready-timeout\)\. It exited after SIGTERM/));
     expect((await cluster.status()).nodes).toMatchObject([{ givenUp: true }]);
     unmark(cluster, 'pending', 'lock');
     await operate(cluster, 'restart');

@@ -120,7 +120,9 @@ export class CommandPort {
     if (own.length === 0) return;
     if (own.some(({ port }) => port === this.number)) {
       if (own.every(({ port, host }) => port !== this.number || host === null))
-        warn('the command listens on its port, but not at 127.0.0.1, where Limpet waits for it: give it that address');
+        warn(
+          'the command listens on its port, but not at 127.0.0.1, where Limpet waits for it: have it listen on that address',
+        );
       return;
     }
     const ports = [...new Set(own.map(({ port }) => port))].sort((a, b) => a - b);

@@ -63,7 +63,7 @@ export class RunningCommand {
     this.#isEnding = true;
     const limit = Number.isFinite(limitMs) ? `, for ${limitMs / 1_000} s at most (--kill-timeout)` : '';
     const notice = setTimeout(() => {
-      if (limitMs > noticeMs) print(`waiting for the command to end after ${signal}${limit}`);
+      if (limitMs > noticeMs) print(`waiting for the command to exit after ${signal}${limit}`);
     }, noticeMs);
     const hasEnded = await this.#worker.group.end(signal, limitMs);
     clearTimeout(notice);

@@ -33,7 +33,7 @@ describe('under the imitation of macOS', () => {
     client.close();
     const limpet = (...args: string[]) => runLimpet(args, { folder: cluster.folder, env });
     const { stderr } = await limpet('status');
-    expect(stderr).toContain('limpet stop` ends them');
+    expect(stderr).toContain('limpet stop` stops them');
     expect(stderr).not.toContain('takes them over');
     const again = await limpet('start', counterApp, '--port', '0', '--admin-port', '0', '--log', 'pretty');
     expect([again.code, again.stderr + again.stdout]).toEqual([1, expect.stringContaining('LIMPET_ORPHANS')]);

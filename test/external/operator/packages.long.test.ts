@@ -169,7 +169,7 @@ test('ends a sign-in of @fastify/passport whose number belongs to a stranger aft
   await operate(cluster, 'restart');
   await xia.get('/join/xia');
   expect([(await ann.get('/me')).body, (await xia.get('/me')).body]).toEqual(['nobody', 'xia']);
-  expect(await operate(cluster, 'status')).toContain('means another person');
+  expect(await operate(cluster, 'status')).toContain('belongs to a different person');
 });
 
 test('tells detect-port that the port of the site is free', async () => {

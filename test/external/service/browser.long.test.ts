@@ -163,7 +163,7 @@ test(
       await hear('second');
     }
     await talk(room, 'at last');
-    expect(await host.run(notices)).not.toMatch(/running requests? (was|were) cut /);
+    expect(await host.run(notices)).not.toMatch(/running requests? (was|were) aborted /);
     process.stdout.write(
       `${clicks} clicks and ${visitors} new visitors, the slowest took ${Math.round(slowestMs)} ms\n`,
     );

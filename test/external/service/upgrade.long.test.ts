@@ -490,7 +490,7 @@ describe('an upgrade of a service that its owner has changed', () => {
     const output = await forum.run(command).finally(() => host.run('touch /run/forum\nsystemctl restart forum'));
     await hanging;
     expect(output).toContain('warning: /srv/forum/app.mjs has changed since the workers started');
-    expect(output).toContain('warning: 1 running request was cut after 2 s');
+    expect(output).toContain('warning: 1 running request was aborted after 2 s');
     expect(output).toMatch(/warning: n\d: 1 request was cut after 1 s \(--drain-time\): GET \/hang/);
   });
 

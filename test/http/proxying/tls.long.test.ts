@@ -311,10 +311,10 @@ test('refuses to start with an unusable certificate or key, and names the file',
     flags: ['--tls-cert', cert, '--tls-key', fixture('two.key.pem')],
   });
   expect(await refused.ended()).toBe(1);
-  expect(refused.output()).toMatch(/two\.key\.pem is refused: it is no key in PEM for the certificate/);
+  expect(refused.output()).toMatch(/two\.key\.pem cannot be used: it is not a PEM key for the certificate/);
   const missing = await startCluster({ waitReady: false, flags: ['--tls-cert', `${cert}.old`, '--tls-key', cert] });
   expect(await missing.ended()).toBe(1);
-  expect(missing.output()).toMatch(/one\.cert\.pem\.old is refused: it does not exist/);
+  expect(missing.output()).toMatch(/one\.cert\.pem\.old cannot be used: it does not exist/);
 });
 
 test('serves the admin port without TLS', async () => {

@@ -54,5 +54,5 @@ test('takes one step until there are sessions, then finds assets in both version
     for (const user of users) for (const path of ['/style.css', '/session']) await user.get(path);
     return (await cluster.status()).lastRecall !== null;
   });
-  expect((await partlyFailing).stderr).toContain('--over 0s, which turns the watch off');
+  expect((await partlyFailing).stderr).toContain('--over 0s, which also turns off error monitoring');
 });

@@ -190,7 +190,7 @@ test('a scheduled run is skipped beside the one before, which is overdue then, a
   setClock('01T03:16:59');
   await site.next('report begins one');
   setClock('02T03:17');
-  await printed(cluster, 'a run of j1 is skipped, because the run before it has not ended');
+  await printed(cluster, 'a run of j1 is skipped, because the previous run has not finished');
   await expectJob(cluster, 'j1', { isOverdue: true, failure: expect.stringContaining('limpet kill j1') });
   expect((await fetchAdmin(cluster.adminUrl, '/metrics')).body).toContain('limpet_job_failing{process="j1"} 1');
   await operate(cluster, 'restart', 'j1');
@@ -283,7 +283,7 @@ test.each([
     const { code, stderr } = await runLimpet(['deploy', appOf(file), ...words, '--run-dir', cluster.runDir], {
       folder,
     });
-    return code === 0 ? 'done' : /Give --cwd/.test(stderr) ? 'refused' : stderr;
+    return code === 0 ? 'done' : /Pass --cwd/.test(stderr) ? 'refused' : stderr;
   };
   expect(await deploy('../two/app.cjs')).toBe('refused');
   await expectFirstWorker(cluster);

@@ -122,12 +122,12 @@ test('logs no cookies, sessions, headers or queries in either lane, also while n
 test('has logged every request, and names a suspected request by its id in the access log', async () => {
   const lines = ['access.log.1', 'access.log'].flatMap(readLines);
   expect(lines).toHaveLength(asked);
-  const ended = cluster.events.find(({ msg }) => msg === 'a request may have ended the node that ran it');
+  const ended = cluster.events.find(({ msg }) => msg === 'a request may have crashed the node that ran it');
   const culprit = lines.find(({ request }) => request === ended?.request);
   expect(culprit).toMatchObject({ path: '/exit' });
   const { code, stdout } = await runLimpet(['logs', '--run-dir', cluster.runDir]);
   expect([code, stdout]).toEqual([
     0,
-    expect.stringContaining(`b1 a request may have ended the node that ran it (request ${ended?.request}`),
+    expect.stringContaining(`b1 a request may have crashed the node that ran it (request ${ended?.request}`),
   ]);
 });

@@ -36,7 +36,7 @@ test('a restart waits for a migration beyond the ready timeout, and says how to 
   const migration = join(cluster.folder, 'migration');
   writeFileSync(migration, '');
   const restart = command(cluster, 'restart');
-  await waitUntil(() => cluster.output().includes('goes on waiting'), { timeout: 2 * hangMs, every: 500 });
+  await waitUntil(() => cluster.output().includes('keeps waiting'), { timeout: 2 * hangMs, every: 500 });
   await spanOf(2_000);
   expect((await cluster.status()).nodes).toMatchObject([{ incarnation: 2, health: 'starting' }]);
   rmSync(migration);

@@ -17,7 +17,7 @@ test('exits with 1 if the port is in use, and names the port and the option', as
   other.close();
   expect(result.code).toBe(1);
   expect(result.stdout + result.stderr).toContain(
-    `port ${port} on 127.0.0.1 is in use by another program: stop that one, or choose another port with --port`,
+    `port ${port} on 127.0.0.1 is in use by another program: stop that program, or choose another port with --port`,
   );
 });
 

@@ -65,7 +65,7 @@ describe('limpet deploy --test', () => {
     expect(code).toBe(1);
     expect(stderr).toContain('warning: only the last --test runs');
     expect(stderr).toContain(`starts from ${(await cluster.status()).appFile}, as`);
-    expect(stderr).toContain('If you have overwritten its code, restore that');
+    expect(stderr).toContain('If you have overwritten its code, restore the code');
   });
 
   test("advises single quotes if the owner's shell has replaced $BASE_URL by nothing", async () => {
@@ -142,7 +142,7 @@ describe('what a deploy says', () => {
       const { rollout, ring } = await cluster.status();
       return rollout !== null && ring.length === 4;
     });
-    const advice = 'If you have overwritten its code, restore that';
+    const advice = 'If you have overwritten its code, restore the code';
     expect(await operate(cluster, 'rollback')).toContain(advice);
     expect(await deploy).toMatchObject({ code: 1, stderr: expect.stringContaining(advice) });
   });

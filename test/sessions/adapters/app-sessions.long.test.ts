@@ -70,7 +70,9 @@ test("an app that passes the id of Limpet's store outside its cookie is told whi
   const token = (await fetchOnce(cluster.url)).headers['set-cookie']?.[0]?.split(';')[0] ?? '';
   expect(cluster.output()).not.toContain('LIMPET_OTHER_COOKIE');
   await fetchOnce(cluster.url, { headers: { 'x-token': token } });
-  await waitUntil(() => /LIMPET_OTHER_COOKIE.*it reads JSESSIONID/.test(cluster.output()), { what: 'the warning' });
+  await waitUntil(() => /LIMPET_OTHER_COOKIE.*the balancer reads JSESSIONID/.test(cluster.output()), {
+    what: 'the warning',
+  });
 });
 
 describe('an app whose sessions are not kept', () => {

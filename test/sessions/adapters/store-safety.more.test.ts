@@ -80,7 +80,7 @@ test('names the cookie that the balancer reads if a session is in another one', 
   for (const count of [2, 3]) {
     expect((await worker.ask('/small', { method: 'POST', headers: { cookie } })).body).toBe(`{"count":${count}}`);
   }
-  expect(worker.output().split('it reads JSESSIONID').length - 1).toBe(1);
+  expect(worker.output().split('the balancer reads JSESSIONID').length - 1).toBe(1);
 });
 
 test('ends a session before the response if destroy has no callback', async () => {

@@ -97,7 +97,7 @@ describe('a stop with --server-names', () => {
     slow.finish();
     expect(await slow.result).toBe('home');
     const message =
-      'the stop waits for 1 running request. The site serves everybody until no request runs, or for 3592 s at most';
+      'the stop waits for 1 running request. The site keeps serving until no request is running, or for 3592 s at most';
     expect(await stopped).toEqual({ code: 0, stdout: 'stopped\n', stderr: `limpet: ${message}\n` });
     expect(notice).toMatchObject({ requests: 1, message });
     expect(troubleOf(cluster)).toEqual([]);
@@ -166,7 +166,9 @@ describe('a stop with --server-names', () => {
     const slow = await beginSlow(cluster, 'endless');
     const stopped = stop(cluster);
     await waitUntil(async () => (await visit(cluster)) === 'ECONNREFUSED', { what: 'the closed port' });
-    expect((await stopped).stderr).toContain('1 running request was cut after 9 s; --stop-timeout');
+    expect((await stopped).stderr).toContain(
+      '1 running request was aborted after 9 s; to give requests more time, pass --stop-timeout',
+    );
     expect(await slow.result).toBe('ECONNRESET');
   });
 
@@ -185,7 +187,7 @@ describe('with --server-names, the ports close at once', () => {
   test('if --stop-timeout is 8 s or less', async () => {
     const cluster = await start({}, '3s');
     await beginSlow(cluster, 'endless');
-    expect((await stop(cluster)).stderr).toMatch(/^limpet: 1 running request was cut after 3 s;/);
+    expect((await stop(cluster)).stderr).toMatch(/^limpet: 1 running request was aborted after 3 s;/);
     expect(cluster.events.map(({ event }) => event)).not.toContain('stop-waits');
   });
 

@@ -129,7 +129,7 @@ describe.skipIf(!hasProgram('redis-server'))('messages and jobs of several machi
   test('refuses --all-machines without Redis', async () => {
     const { code, stderr } = await runLimpet(['start', writeRelease('old'), ...all], { folder: temporaryFolder() });
     expect(code).toBe(2);
-    expect(stderr).toContain('give --store redis');
+    expect(stderr).toContain('pass --store redis');
   });
 });
 

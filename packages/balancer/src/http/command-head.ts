@@ -4,7 +4,7 @@ import { headForApp, type OutgoingHead, type RequestHead } from './request-head.
 
 export function warnOfUntrustedLines(log: Pick<Logger, 'warn'>): void {
   const text =
-    'removed a header that servers take from a proxy on trust, such as SCRIPT_NAME or X-Original-URL. If your own proxy sends it, add --trust-proxy';
+    'removed a header that servers trust when it comes from a proxy, such as SCRIPT_NAME or X-Original-URL. If your own proxy sends it, add --trust-proxy';
   warnRateLimited(log, 'untrusted lines', {}, text, hourly);
 }
 

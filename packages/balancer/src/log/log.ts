@@ -82,7 +82,7 @@ export function logException(log: Pick<Logger, 'error'>, err: unknown): void {
 }
 
 const reasons = {
-  headBytes: 'its head is larger than --head-bytes',
+  headBytes: 'its request line and headers are larger than --head-bytes',
   headerLines: 'it has more header lines than --header-lines',
   cookieBytes: 'its cookies are larger than --cookie-bytes',
   targetBytes: 'its target is longer than --target-bytes',
@@ -93,7 +93,7 @@ const reasons = {
   writeStallMs:
     'its client read nothing of the response for longer than --send-timeout, or a shortage of connections or memory,',
   answerTimeMs: 'its response began later than --response-timeout',
-  answerHeadBytes: 'the head of its response is larger than --max-response-header-bytes',
+  answerHeadBytes: 'its response headers are larger than --max-response-header-bytes',
   sessionRequests: 'its session has more requests at a time than --session-requests',
   nodeRequests: 'more requests wait for its node than the queue of --node-requests',
   queueTimeoutMs: 'its node was at the limit of --node-requests for longer than --queue-timeout',
@@ -134,6 +134,6 @@ export function warnOfGrpc(log: Pick<Logger, 'warn'>, sign: string): void {
 
 /** Warns, once an hour, of a response head that proxies and browsers may refuse. */
 export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
-  const text = 'the head of a response is larger than 64 KiB: some browsers and proxies refuse it';
+  const text = 'the headers of a response are larger than 64 KiB: some browsers and proxies refuse such a response';
   warnRateLimited(log, `large head ${node}`, { node, bytes }, text, hourly);
 }

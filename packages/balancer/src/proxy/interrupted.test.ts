@@ -130,7 +130,7 @@ test('counts a crash against the running request although its client has left', 
   await sendAndLeave(get('/export', [cookie]));
   await sleep(promptCloseMs + 50);
   end('self');
-  await until(() => warnings.includes('a request may have ended the node that ran it'));
+  await until(() => warnings.includes('a request may have crashed the node that ran it'));
   expect(urlsAt(cluster.worker(n2))).toEqual([]);
 });
 
@@ -143,7 +143,7 @@ describe('a page that was the only open request in a crash', () => {
     const report = raw(port, get('/report', [cookie]));
     await letBalancerRun();
     end('self');
-    await until(() => warnings.includes('a request may have ended the node that ran it'));
+    await until(() => warnings.includes('a request may have crashed the node that ran it'));
     return { report, other };
   }
 

@@ -21,18 +21,18 @@ const archives = 'tar|tgz|gz|bz2|xz|zst|br|zip|7z|rar';
 const endingIn = (endings: string, before = '\\.'): RegExp =>
   new RegExp(`${before}(?:${endings})(?:-wal|-shm|-journal)?(?:\\.(?:${archives}|[\\d_-]+))*$`, 'i');
 
-const isBackup = 'its name is that of a backup copy';
+const isBackup = 'its name suggests a backup copy';
 
 const privateNames: readonly (readonly [RegExp, string])[] = [
   [/\/\.(?!well-known\/)/, 'a name in its path begins with a dot'],
-  [endingIn('php\\d?|phtml|phar|pyc?|rb'), 'its name is that of a program for a server'],
-  [endingIn('sql|dump|db3?|sqlite3?|[lmr]db|nedb|duckdb|realm|aof'), 'its name is that of a database'],
-  [endingIn('json|ya?ml', '[/._-](?:db|database)\\.'), 'its name is that of a database'],
-  [endingIn('env(?:\\.local)?|key|pem|p8|p12|pfx|jks|keystore|ppk|kdbx'), 'its name is that of a file with keys'],
+  [endingIn('php\\d?|phtml|phar|pyc?|rb'), 'its name suggests a server-side script'],
+  [endingIn('sql|dump|db3?|sqlite3?|[lmr]db|nedb|duckdb|realm|aof'), 'its name suggests a database'],
+  [endingIn('json|ya?ml', '[/._-](?:db|database)\\.'), 'its name suggests a database'],
+  [endingIn('env(?:\\.local)?|key|pem|p8|p12|pfx|jks|keystore|ppk|kdbx'), 'its name suggests a key file'],
   [endingIn('(?:bak|backup|old|orig|save|copy|tmp|sw[op])[\\d_-]*', '\\.(?:[a-z]+[_-])?'), isBackup],
   [endingIn(archives, '[/._-]backup[\\d_-]*\\.'), isBackup],
   [/(?:~|\/#[^/]*#)$/, isBackup],
-  [endingIn('\\.log|/nohup\\.out', ''), 'its name is that of a log'],
+  [endingIn('\\.log|/nohup\\.out', ''), 'its name suggests a log file'],
   [/\/(?:limpet|ecosystem)\.config[. ][^/]*$/i, 'it belongs to the configuration'],
   [
     // Some builds put public files into a node_modules further down.

@@ -18,8 +18,8 @@ test('names each file that a start would refuse, with the line or flag that set 
   ]);
   const resolved = await loadSettings({ flags, environment: {}, folder, problems: [] });
   expect(await findStartProblems(resolved)).toEqual([
-    `"secretFile" in ${at('limpet.config.yaml')}:2: the secret file ${at('none')} is refused: it does not exist`,
-    `--tls-cert: the TLS file ${at('cert.pem')} is refused: it does not exist`,
+    `"secretFile" in ${at('limpet.config.yaml')}:2: the secret file ${at('none')} cannot be used: it does not exist`,
+    `--tls-cert: the TLS file ${at('cert.pem')} cannot be used: it does not exist`,
     `"envFile" in ${at('limpet.config.yaml')}:3: the environment file ${at('bad.env')} cannot be read: it does not exist`,
     `--store: there is no module ${at('client.mjs')}`,
   ]);

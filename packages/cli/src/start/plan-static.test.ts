@@ -40,7 +40,7 @@ test.each([
   [[], { '--static': 'app.js' }, 'no such folder'],
   [[], { '--static': '/../a=public' }, 'expected folders'],
   [[], { '--static': 'public', '--immutable': '/assets/*' }, 'without wildcards'],
-  [[], { '--spa': 'true' }, '--spa is for the files of --static'],
+  [[], { '--spa': 'true' }, '--spa only applies to static files'],
 ])('refuses %j with %j', async (words, flags, problem) => {
   await expect(plan(words, flags)).rejects.toThrow(problem);
 });

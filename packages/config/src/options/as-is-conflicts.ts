@@ -22,8 +22,8 @@ export function findAsIsConflicts(settings: Settings, origins: Readonly<Record<s
     allMachines && ['--all-machines', 'the command cannot send messages through Limpet'],
     hangTimeout > 0 &&
       origins.hangTimeout !== 'default' && ['--hang-timeout', 'Limpet cannot see that the command hangs'],
-    inspect && ['--inspect', 'Limpet does not start Node. Put that flag into the command'],
-    nodeArgs.length > 0 && ['--node-args', 'Limpet does not start Node. Put those flags into the command'],
+    inspect && ['--inspect', 'Limpet does not start Node. Put that flag in the command'],
+    nodeArgs.length > 0 && ['--node-args', 'Limpet does not start Node. Put those flags in the command'],
     waitReady && ['--wait-ready', 'the command has no process.send. Use --ready-path'],
     watch && ['--watch', "Limpet cannot see which files the command loads. Use the command's own watch mode"],
   ].filter((one) => one !== false);

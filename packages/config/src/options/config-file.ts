@@ -50,7 +50,7 @@ export function loadInProcess(appOwners: readonly number[] = []): ConfigLoader {
     const untrusted = process.getuid?.() === 0 ? findUntrusted(path) : null;
     if (untrusted === null) return;
     if ([untrusted, lstatSync(path), statSync(path)].every(({ uid }) => appOwners.includes(uid))) return;
-    const remedy = untrusted.uid === 0 ? 'close it with chmod go-w' : 'run the command as that user';
+    const remedy = untrusted.uid === 0 ? 'fix that with chmod go-w' : 'run the command as that user';
     throw new Error(`${describeUntrusted(untrusted)}, so root does not trust it: ${remedy}`);
   };
   return {

@@ -42,9 +42,9 @@ describe('a line of --job', () => {
 
   test.each([
     ['61 3 * * * node a.js', 'minute: 61'],
-    ['17 3 * * node a.js', 'wrong schedule'],
-    ['03:17 node a.js', 'wrong schedule'],
-    ['@nightly node a.js', 'wrong schedule'],
+    ['17 3 * * node a.js', 'invalid schedule'],
+    ['03:17 node a.js', 'invalid schedule'],
+    ['@nightly node a.js', 'invalid schedule'],
     ['0 17 3 * * * node a.js', 'more than five fields'],
     ['0 17 3 * * MON node a.js', 'more than five fields'],
     ['*/5 * * * * 1-5 node a.js', 'more than five fields'],
@@ -60,8 +60,8 @@ describe('a line of --job', () => {
     ['17 3 * * * node a.js\n18 3 * * * node b.js', 'several lines'],
     ['a: work\r\nb: work', 'several lines'],
     ['worker:', 'no command'],
-    ['Worker: work', 'wrong name'],
-    ['@daily report: work', 'wrong name'],
+    ['Worker: work', 'invalid name'],
+    ['@daily report: work', 'invalid name'],
     [`${'a'.repeat(65)}: work`, 'shorten it'],
     ['web: node app.js', 'limpet start'],
     ['release: prisma migrate deploy', '--migrate'],
@@ -71,7 +71,9 @@ describe('a line of --job', () => {
   });
 
   test('is refused if it comes twice, or without an app', () => {
-    expect(resolve('a', 'b', ' a').problems).toEqual(['--job: "a" is given twice: to run it twice, give it two names']);
+    expect(resolve('a', 'b', ' a').problems).toEqual([
+      '--job: "a" appears twice: to run it twice, give each copy a name',
+    ]);
     expect(resolve('a: x', 'b: x', 'a: y').problems).toEqual(['--job: two jobs have the name a: give each its own']);
     const { settings, origins } = resolve('a');
     expect(findUnusedFlags(settings, origins, false)).toEqual([expect.stringContaining('--job needs an app')]);

@@ -97,9 +97,9 @@ export function findNextRun(schedule: string, afterMs: number): number {
 const shownAt = (ms: number): number => ms - new Date(ms).getTimezoneOffset() * minuteMs;
 
 function findNameProblem(name: string): string | null {
-  if (name === 'web') return "is a Procfile's site, and no job: give its command to limpet start";
+  if (name === 'web') return "is a Procfile's web process, not a job: pass its command to limpet start";
   if (name === 'release')
-    return "is a Procfile's step before a release, and would run again and again: give its command to limpet run, or to the --migrate of a service";
+    return "is a Procfile's release step, and would run again and again as a job: pass its command to limpet run, or to the --migrate of a service";
   if (isOwnLog(name) || /^[nj]\d+$/.test(name)) return `has the name ${name}, which Limpet uses itself: choose another`;
   return name.length > nameLengthMax ? `has a name of more than ${nameLengthMax} characters: shorten it` : null;
 }
@@ -109,10 +109,10 @@ function findCommandProblem(command: string): string | null {
   if (command === '') return 'has no command';
   if (command.startsWith('#')) return 'is a comment: leave it out';
   if (/^[\w.-]+:(?:\s|$)/.test(command))
-    return 'has a wrong name: a name comes first, begins with a small letter, and has only small letters, digits, - and _';
+    return 'has an invalid name: the name comes first, begins with a lowercase letter, and has only lowercase letters, digits, - and _';
   const rest = command.replace(assignmentsPattern, '');
   if (rest === '' || /^\w+\s+=(?:\s|$)/.test(command))
-    return "only sets a variable: put that before a job's command, or into --env-file. Limpet sends no mail, and its shell is /bin/sh";
+    return "only sets a variable: put it before a job's command, or in --env-file. Limpet sends no mail, and its shell is /bin/sh";
   if (rest !== command && parseJobLine(rest).schedule !== null)
     return 'has a variable before its schedule: put it before the command. For another time zone, start Limpet with TZ set';
   return null;
@@ -121,7 +121,7 @@ function findCommandProblem(command: string): string | null {
 function findLineProblem(line: string): string | null {
   const { name, schedule, command } = parseJobLine(line);
   if (/[\r\n]/.test(line.replace(continuedPattern, '')))
-    return 'has several lines: give each job by itself, and join the commands of one job with &&, or put them into a script';
+    return 'has several lines: pass each job separately. To run several commands in one job, join them with && or put them in a script';
   const problem = schedule === null ? null : findScheduleProblem(schedule, command);
   return (name && findNameProblem(name)) ?? problem ?? findCommandProblem(command);
 }
@@ -136,7 +136,7 @@ function findScheduleProblem(schedule: string, command: string): string | null {
     if (!Number.isFinite(findNextRun(schedule, 0))) return 'would never run, because there is no such date';
   } catch (error) {
     const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
-    return `has a wrong schedule: ${cause}. Give ${fields}, and then the command`;
+    return `has an invalid schedule: ${cause}. Write ${fields}, and then the command`;
   }
   return null;
 }
@@ -160,7 +160,7 @@ function findProblems(lines: readonly string[]): readonly string[] {
   const names = lines.map((line) => parseJobLine(line).name);
   return lines.flatMap((line, at) => {
     const name = names[at] ?? null;
-    if (lines.indexOf(line) < at) return `"${show(line)}" is given twice: to run it twice, give it two names`;
+    if (lines.indexOf(line) < at) return `"${show(line)}" appears twice: to run it twice, give each copy a name`;
     if (name !== null && names.indexOf(name) < at) return `two jobs have the name ${name}: give each its own`;
     const problem = findLineProblem(line);
     return problem === null ? [] : `"${show(line)}" ${problem}`;
@@ -170,7 +170,7 @@ function findProblems(lines: readonly string[]): readonly string[] {
 export const jobLines: OptionReader<readonly string[]> = {
   placeholder: '<line>',
   unit: null,
-  allowed: 'a command, which may follow a name with a colon, and the five fields of a crontab',
+  allowed: 'a command, optionally preceded by a name with a colon and by a five-field cron expression',
   schema: { type: ['string', 'array', 'object'], items: { type: ['string', 'object'] } },
   repeatable: true,
   separator,

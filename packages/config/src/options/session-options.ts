@@ -82,6 +82,6 @@ export const sessionLogOptions = {
     means:
       'How often Limpet syncs the session log to disk, in the background. If you set this option without --session-log, the session log is in the run directory.',
     effect:
-      'A power failure then loses about one interval of changes, but revives no destroyed session. With 0, Limpet never syncs. For a service, the default is 1s.',
+      'A power failure then loses about one interval of changes, but never brings back a destroyed session. With 0, Limpet never syncs. For a service, the default is 1s.',
   },
 } satisfies OptionTable;

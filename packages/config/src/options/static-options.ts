@@ -50,15 +50,15 @@ export const staticOptions = {
     byDefault: '',
     takes: 'now',
     means:
-      'Folder whose files Limpet serves itself, or /prefix=folder for the paths below a prefix. You can pass the flag several times. Without an app, the folders are the whole site.',
-    effect: "Everybody can read these files, because their requests never reach the app or the app's sign-in.",
+      'Folder of static files for Limpet to serve, or /prefix=folder to serve them under a URL prefix. You can repeat this flag. Without an app, the folders are the whole site.',
+    effect: 'Anyone can read these files, because requests for them bypass the app and its authentication.',
   },
   spa: {
     reader: toggle,
     byDefault: 'false',
     takes: 'now',
     means:
-      'Serves the index.html of --static to a browser that asks for an unknown page, as a single-page app needs. Beside an app, index.html replaces the 404 of the app.',
+      "Serves the index.html of --static to a browser that asks for an unknown page, as a single-page app needs. If you also run an app, index.html replaces the app's 404 response.",
     effect: 'A missing script or image still gets 404.',
   },
   immutable: {
@@ -67,8 +67,7 @@ export const staticOptions = {
     ),
     byDefault: '',
     takes: 'now',
-    means:
-      'Path below which browsers may keep the files of --static for a year, such as /assets. You can pass the flag several times.',
+    means: 'Path under which browsers may cache static files for a year, such as /assets. You can repeat this flag.',
     effect:
       'Use it only where each build gives changed files new names. Browsers revalidate all other files before each use.',
   },

@@ -74,7 +74,8 @@ export function readEnvFile(file: string): Readonly<Record<string, string>> {
 /** The message omits the value, which may be a secret. */
 function assertPassable(name: string, value: string): void {
   const variable = `${name}=${value}`;
-  if (variable.includes('\0')) throw new Error(`${show(name)} has a NUL character, which no process can be given`);
+  if (variable.includes('\0'))
+    throw new Error(`${show(name)} has a NUL character, which cannot be passed to a process`);
   if (Buffer.byteLength(variable) < variableBytesMax) return;
   throw new Error(
     `${show(name)} is too large to pass to a worker: a variable must have less than ${variableBytesMax / kib} KiB, so let the app read this value from a file`,

@@ -25,7 +25,7 @@ test('reads no-break spaces between tokens as blanks, and keeps those in a strin
 test.each([
   ['{ "n1": 1,\n  "n1": 2 }', 'the key "n1" appears twice at line 2, column 3: keep one of the two'],
   ['{ "a": [{ "b": 1, "\\u0062": 2 }] }', /^the key "b" appears twice/],
-  ['{ "port": 1 "host": 2 }', 'comma expected at line 1, column 13: JSON has keys and texts in double quotes'],
+  ['{ "port": 1 "host": 2 }', 'comma expected at line 1, column 13: JSON needs double quotes around keys'],
   ['{ "port": 1', 'close brace expected at line 1, column 12'],
   ['{ port: 1 }', 'invalid symbol at line 1, column 3'],
   ['{\r\n"host": localhost }', 'invalid symbol at line 2, column 9'],

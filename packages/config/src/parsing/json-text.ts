@@ -28,7 +28,7 @@ export function parseJson(text: string): ParsedJson {
     return { value: structuredClone(getNodeValue(root)), keys: listKeys(root, text) };
   const words = first ? printParseErrorCode(first.error).replace(/\B[A-Z]/g, ' $&') : 'value expected';
   throw new Error(
-    `${words.toLowerCase()} at ${placeOf(text, first?.offset ?? 0)}: JSON has keys and texts in double quotes, and commas between its items`,
+    `${words.toLowerCase()} at ${placeOf(text, first?.offset ?? 0)}: JSON needs double quotes around keys and strings, and commas between items`,
   );
 }
 

@@ -43,7 +43,7 @@ export const wholeOrAny = (max: number): OptionReader<number> => ({
 export const wholeOrAuto = (min: number, max: number): OptionReader<number> => ({
   ...single,
   placeholder: '<n|auto>',
-  allowed: `a whole number from ${min} to ${max}, or auto (one for each processor, two at least)`,
+  allowed: `a whole number from ${min} to ${max}, or auto (one per CPU core, at least two)`,
   schema: { anyOf: [{ type: 'integer', minimum: min, maximum: max }, { const: 'auto' }] },
   read: (written) =>
     textOf(written).toLowerCase() === 'auto'
@@ -202,7 +202,7 @@ export const headerName = text('<name>', "a header name (letters, digits and -_.
 export const ciphers: OptionReader<string> = {
   ...single,
   placeholder: '<list>',
-  allowed: 'a cipher list of OpenSSL, such as ECDHE+AESGCM:AES128-GCM-SHA256',
+  allowed: 'an OpenSSL cipher list, such as ECDHE+AESGCM:AES128-GCM-SHA256',
   schema: { type: 'string', minLength: 1 },
   read: (written) => (typeof written === 'string' && isCipherList(written) ? written : undefined),
 };
@@ -259,7 +259,7 @@ export const paths: OptionReader<readonly string[]> = list('<file>', 'one or mor
 /** In lower case and without a final dot, as a balancer compares them. */
 export const hostNames: OptionReader<readonly string[]> = list(
   '<name>',
-  'host names such as shop.example, without a port or a wildcard, with commas between them',
+  'host names such as shop.example, without a port or a wildcard, separated by commas',
   (one) => {
     const name = /[/?#\\]/.test(one) ? '' : domainToASCII(one.replace(/\.$/, ''));
     return /^[a-z0-9_-]+(?:\.[a-z0-9_-]+)*$/.test(name) ? name : undefined;
@@ -268,13 +268,13 @@ export const hostNames: OptionReader<readonly string[]> = list(
 
 export const networks: OptionReader<readonly string[]> = list(
   '<network>',
-  `addresses, networks or ${Object.keys(namedNetworks).join(', ')}, such as 10.0.0.0/8 or ::1, with commas between them`,
+  `addresses, networks or ${Object.keys(namedNetworks).join(', ')}, such as 10.0.0.0/8 or ::1, separated by commas`,
   (one) => (Object.hasOwn(namedNetworks, one) || isNetwork(one) ? one : undefined),
 );
 
 const allRoutes: OptionReader<readonly string[]> = list(
   '<route>',
-  `at most ${replayableMax} routes such as "POST /cart/*": a method, one blank and a path, with commas between them`,
+  `at most ${replayableMax} routes such as "POST /cart/*": a method, a space and a path, separated by commas`,
   (one) => (typeof parseReplayable(one) === 'string' ? undefined : one),
 );
 
@@ -311,7 +311,7 @@ export const words: OptionReader<readonly string[]> = {
   ...single,
   isVerbatim: true,
   placeholder: '"<args>"',
-  allowed: 'arguments with blanks between them, quotes in pairs',
+  allowed: 'arguments separated by spaces, with matching quotes',
   schema: texts,
   read(written) {
     if (Array.isArray(written)) return written.every((one) => typeof one === 'string') ? written : undefined;

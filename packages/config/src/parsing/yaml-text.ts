@@ -15,7 +15,7 @@ const remedies: { readonly [Code in yaml.ErrorCode]?: string } = {
 
 /** In place of the parser's words, which are about its own options. */
 const causes: { readonly [Code in yaml.ErrorCode]?: string } = {
-  NON_STRING_KEY: 'a key is no plain text',
+  NON_STRING_KEY: 'a key is not a plain string',
 };
 
 /** Throws an error that lists the mistakes with their lines. `lengthMax` limits the text that the aliases stand for. */

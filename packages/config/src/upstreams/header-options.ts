@@ -48,7 +48,7 @@ function explain(written: unknown): readonly string[] {
     if (lower === 'host') return 'Host has its own setting: upstreamHost, or host of a health check';
     if (reserved.has(lower) || lower.startsWith(internalPrefix))
       return `${name} cannot be changed, because Limpet depends on it`;
-    if (names.indexOf(lower) < at) return `${name} is there twice: join its values with a comma`;
+    if (names.indexOf(lower) < at) return `${name} appears twice: join its values with a comma`;
     return value !== null && valuePattern.test(value)
       ? []
       : `the value of ${name} must be one line of at most 8192 ASCII characters`;

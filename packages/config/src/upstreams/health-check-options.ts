@@ -23,7 +23,7 @@ export const healthCheckShape = shape({
   allowed,
   fields: {
     path: {
-      reader: text('<path>', 'a path such as /health, with a query if need be', /^\/[!-~]{0,1023}$/),
+      reader: text('<path>', 'a path such as /health, with an optional query', /^\/[!-~]{0,1023}$/),
       byDefault: null,
       isRequired: true,
       means: 'Path that the check requests with GET.',
@@ -45,14 +45,14 @@ export const healthCheckShape = shape({
     header: {
       reader: headers,
       byDefault: null,
-      means: 'Further headers of the check: one in a flag, any number in a file.',
-      effect: 'Checks do not send those of `requestHeader`.',
+      means: 'Extra headers for the check. A flag can set one, and a file any number.',
+      effect: 'Checks do not send the headers in `requestHeader`.',
     },
     status: {
       reader: status,
       byDefault: '200-399',
       means: 'Status codes of a healthy upstream.',
-      effect: 'Others count as failures.',
+      effect: 'Other status codes count as failures.',
     },
     body: {
       reader: text('<text>', 'a text of 1 to 256 characters', /^[\s\S]{1,256}$/),

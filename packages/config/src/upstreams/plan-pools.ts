@@ -124,7 +124,9 @@ function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
 export function findPoolProblems(settings: PoolsInput): readonly string[] {
   const problems: string[] = [];
   if (settings.upstream.length > 0 && settings.pools.some(({ name }) => name === defaultPool))
-    problems.push(`pools has one called ${defaultPool}, and so is the one of upstream: give upstream a name in pools`);
+    problems.push(
+      `pools has a pool called ${defaultPool}, which is also the name of the pool that upstream creates: move upstream into pools, under another name`,
+    );
   const taken = new Map<string, string>();
   for (const { name, hosts, paths, check, upstreams } of planPools(settings)) {
     if (check?.port !== undefined && upstreams.some(({ url }) => upstreamSocketOf(url) !== null))
@@ -144,7 +146,7 @@ export function findAppProblems(
 ): readonly string[] {
   const { store, allMachines } = settings;
   if (allMachines && (typeof store !== 'object' || store.place.kind === 'memcached'))
-    return ['--all-machines sends messages through Redis: give --store redis://…, or leave it out'];
+    return ['--all-machines sends messages through Redis: pass --store redis://…, or leave it out'];
   const greedy = planPools(settings).find(
     ({ hosts, paths }) => hosts.length === 0 && placesOf([], paths).includes(all),
   );
@@ -174,13 +176,13 @@ function findVersionProblems({
     .filter((version) => version === mainVersion || !names.has(version))
     .map((version) =>
       version === mainVersion
-        ? `versions has a share for ${mainVersion}, which has whatever the others leave: leave it out`
-        : `versions has a share for ${version}, and no upstream is of that version: give one "version: ${version}"`,
+        ? `versions has a share for ${mainVersion}, which gets all remaining users: leave it out`
+        : `versions has a share for ${version}, but no upstream runs that version: give one "version: ${version}"`,
     );
   if (names.size > 1 && !names.has(mainVersion)) {
     const which = [...names].join(' and ');
     problems.push(
-      `its upstreams are of versions ${which}, and none is for those who get no share: leave out the version of some`,
+      `its upstreams run the versions ${which}, so none is left for the users outside those shares: remove the version from some upstreams`,
     );
   }
   if (names.size > 1) {
@@ -191,7 +193,7 @@ function findVersionProblems({
   if (shared.length > 0 && (forgetful !== undefined || stickiness.length === 0)) {
     const how = forgetful === undefined ? 'none' : forgetful.kind === 'ip' ? 'ip;idle=0' : forgetful.kind;
     problems.push(
-      `versions has shares, and stickiness ${how} remembers nobody, so users would change their version with them: use insert, learn, route or ip, or name versions by header or cookie only`,
+      `versions has shares, but stickiness ${how} does not remember users, so users would switch versions when the shares change: use insert, learn, route or ip, or choose versions by header or cookie only`,
     );
   }
   return problems.map((problem) => `pool ${pool}: ${problem}`);

@@ -14,14 +14,14 @@ export const poolOptions = allTaking(null, {
     reader: upstreams,
     byDefault: '',
     means:
-      'Name and URL of a server that Limpet does not start. Give the flag once for each server. Limpet sends requests to these servers instead of an app, and each user stays with one of them.',
+      'Name and URL of a server that Limpet does not start. Pass the flag once for each server. Limpet sends requests to these servers instead of an app, and each user stays with one of them.',
     effect: '"n2=http://10.0.0.5:8080;weight=2" gets twice as many new users as others.',
   },
   stickiness: {
     reader: stickiness,
     byDefault: 'insert',
     means:
-      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With `route`, the session cookie names the upstream, as Tomcat's does. With `learn`, Limpet remembers the session id. With `insert`, Limpet adds a cookie. With `hash`, it chooses by a value of the request, and with `ip` by the client's address. The methods also apply to the nodes of an app, for users without a Limpet session, and a leading `hash` for all.",
+      "How Limpet keeps a user with one upstream, as a list of methods in order of preference. With `route`, the session cookie names the upstream, as Tomcat's does. With `learn`, Limpet remembers the session id. With `insert`, Limpet adds a cookie. With `hash`, it chooses by a value of the request, and with `ip` by the client's address. The methods also apply to an app's nodes, for users without a Limpet session. If `hash` comes first, it applies to all users.",
     effect:
       'With `none`, Limpet picks two upstreams for each request and takes the less busy one. For an app, Limpet by default follows the session id that the app sets, or else adds a cookie.',
   },
@@ -54,15 +54,15 @@ export const poolOptions = allTaking(null, {
     reader: durationOrNever(1_000, year),
     byDefault: '60s',
     means:
-      'Time that an upstream has to begin its response, like proxy_read_timeout of nginx and timeout server of HAProxy.',
+      "Time that an upstream has to begin its response, like nginx's proxy_read_timeout and HAProxy's timeout server.",
     effect:
-      'After this time the client gets 504. Limpet sends a GET to another upstream instead, if the user loses no session by that. Slow exports and long polling may need more time.',
+      'After this time the client gets 504. A GET is retried on another upstream instead, unless the user would lose a session. Slow exports and long polling may need more time.',
   },
   bufferChunked: {
     reader: size(0, 256 * 1024 * 1024),
     byDefault: '0',
-    means: 'Size up to which Limpet reads a chunked request body whole, and sends it with its length.',
-    effect: 'A larger one gets 413. With 0, Limpet streams such bodies.',
+    means: 'Maximum size of a chunked request body that Limpet buffers and forwards with a Content-Length.',
+    effect: 'A request with a larger body gets 413. With 0, Limpet streams such bodies.',
   },
   upstreamHost: {
     reader: { ...hostHeader, allowed: `preserve, upstream, or ${hostHeader.allowed}` },
@@ -76,7 +76,8 @@ export const poolOptions = allTaking(null, {
     byDefault: null,
     means:
       "Path that replaces the prefix from the pool's paths, like the path in proxy_pass or ProxyPass. With /, Limpet removes the prefix.",
-    effect: 'Limpet changes the paths of redirects and cookies back. It does not change links in response bodies.',
+    effect:
+      'Limpet restores the original prefix in redirects and cookie paths. It does not change links in response bodies.',
   },
   proxyRedirect: {
     reader: onOff,
@@ -87,33 +88,32 @@ export const poolOptions = allTaking(null, {
   requestHeader: {
     reader: headers,
     byDefault: null,
-    means: 'Header to set in requests to upstreams, like proxy_set_header. You can give the flag several times.',
+    means: 'Header to set in requests to upstreams, like proxy_set_header. You can repeat this flag.',
     effect: "Limpet replaces the client's header of that name. An empty value removes the header.",
   },
   responseHeader: {
     reader: headers,
     byDefault: null,
-    means:
-      'Header to set in every response, such as Strict-Transport-Security (HSTS). You can pass the flag several times.',
+    means: 'Header to set in every response, such as Strict-Transport-Security (HSTS). You can repeat this flag.',
     effect:
-      "Limpet replaces the app's or upstream's header of that name, and an empty value removes it. A private response stays private, and a sandbox stays.",
+      "Limpet replaces the app's or upstream's header of that name, and an empty value removes it. You cannot make a private response public, or remove a Content-Security-Policy with a sandbox.",
   },
   upstreamCiphers: {
     reader: ciphers,
     byDefault: null,
-    means: 'Cipher suites offered to https upstreams, like proxy_ssl_ciphers of nginx.',
+    means: "Cipher suites offered to https upstreams, like nginx's proxy_ssl_ciphers.",
     effect: "By default these are Node's suites with forward secrecy.",
   },
   upstreamCa: {
     reader: path('<file>'),
     byDefault: null,
-    means: 'File of additional CA certificates, PEM, for verifying https upstreams.',
+    means: 'PEM file of additional CA certificates for verifying https upstreams.',
     effect: "By default Limpet trusts Node's CA certificates and those in NODE_EXTRA_CA_CERTS.",
   },
   upstreamVerify: {
     reader: onOff,
     byDefault: 'on',
-    means: 'Certificates of https upstreams are verified.',
+    means: 'Verifies the certificates of https upstreams.',
     effect: 'With `off`, anyone on the network path can read and change the traffic.',
   },
 });

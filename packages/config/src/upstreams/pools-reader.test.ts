@@ -130,8 +130,8 @@ test('reports every mistake in pools with its path and a remedy', () => {
     `"pools.shop.stickiness.learn" ${file}: learn needs the name of a cookie or a header, as in "learn;cookie=PHPSESSID"`,
     `"pools.shop.stickiness.hash" ${file}: hash needs the name of the cookie, as in "hash;of=cookie;name=user"`,
     `"pools.shop.stickiness.ip.bits4" ${file} is 33: expected a whole number from 8 to 32`,
-    `"pools.shop.healthCheck.path" ${file} is health: expected a path such as /health, with a query if need be`,
-    `"pools.a b" ${file} is no name for a pool: letters, digits, _ and -`,
+    `"pools.shop.healthCheck.path" ${file} is health: expected a path such as /health, with an optional query`,
+    `"pools.a b" ${file} is not a valid pool name: use letters, digits, _ and -`,
     `"pools.blog" ${file} is http://a: expected an object`,
     expect.stringMatching(
       /^"pools\.empty\.upstream" in \/a\/limpet\.config\.yaml is missing: expected an upstream such as/,
@@ -147,7 +147,7 @@ test('refuses two pools for the same host and path', () => {
   const { problems } = resolve({ pools: { a: { upstream, paths: ['/x/'] }, b: { upstream, paths: ['/y', '/x'] } } });
   expect(problems).toEqual(['pools a and b both have any host with /x: nothing would reach b']);
   expect(resolve({ upstream, pools: { default: { upstream, paths: ['/x'] } } }).problems).toEqual([
-    'pools has one called default, and so is the one of upstream: give upstream a name in pools',
+    'pools has a pool called default, which is also the name of the pool that upstream creates: move upstream into pools, under another name',
   ]);
 });
 
@@ -205,7 +205,7 @@ test.each([
   [{ responseHeader: ['A: 1', 'a: 2'] }, 'twice'],
   [{ upstream: `a=unix:/${'x'.repeat(110)}` }, 'at most 103 bytes'],
   [{ upstream: 'a=unix:/a', healthCheck: '/;port=1' }, 'Unix socket'],
-  [{ upstreamCiphers: 'nonsense' }, 'a cipher list'],
+  [{ upstreamCiphers: 'nonsense' }, 'an OpenSSL cipher list'],
 ])('refuses the pools %j with the reason', (values, reason) => {
   const { problems } = resolve(values);
   expect(problems).toEqual([expect.stringContaining(reason)]);

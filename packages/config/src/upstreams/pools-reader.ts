@@ -38,8 +38,8 @@ export const ownFields = {
       hostPattern.test(one) ? one.toLowerCase() : undefined,
     ),
     byDefault: '',
-    means: 'Hosts whose requests go to this pool; `*.example.org` is everything below example.org.',
-    effect: 'By default the pool takes any host that no other pool names.',
+    means: 'Hosts whose requests go to this pool; `*.example.org` matches every subdomain of example.org.',
+    effect: 'By default the pool serves any host that no other pool names.',
   },
   paths: {
     reader: list('<path>', 'paths such as /shop, without a query', (one) =>
@@ -47,7 +47,7 @@ export const ownFields = {
     ),
     byDefault: '',
     means: 'Path prefixes whose requests go to this pool. The pool with the longest match wins.',
-    effect: 'By default the pool takes any path.',
+    effect: 'By default the pool serves any path.',
   },
   preset: {
     reader: choice(...poolPresetNames),
@@ -85,7 +85,7 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
   for (const [name, value] of Object.entries(named)) {
     if (!namePattern.test(name) || !isRecord(value)) {
       const says = isRecord(value)
-        ? ' is no name for a pool: letters, digits, _ and -'
+        ? ' is not a valid pool name: use letters, digits, _ and -'
         : ` is ${show(value)}: expected an object`;
       problems.push({ path: [name], says });
       continue;

@@ -147,7 +147,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
       of !== 'path' && name === '' ? `hash needs the name of the ${of}, as in "hash;of=${of};name=user"` : null,
   ),
   ip: kind(
-    'Clients of one address go to one upstream. Behind other proxies it needs --trust-proxy.',
+    'Clients with the same address go to the same upstream. Behind other proxies it needs --trust-proxy.',
     {
       idle: {
         reader: durationOrNever(1000, year),
@@ -160,7 +160,7 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         reader: whole(8, 32),
         byDefault: '32',
         means: 'Prefix length by which IPv4 addresses are grouped.',
-        effect: 'With 24, a whole network goes to one upstream, as with ip_hash of nginx.',
+        effect: "With 24, a whole network goes to one upstream, as with nginx's ip_hash.",
       },
       bits6: {
         reader: whole(16, 128),

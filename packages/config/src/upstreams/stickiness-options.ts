@@ -25,7 +25,7 @@ function readMethods(written: unknown, folder: string): FieldsResult<readonly St
   const ways: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
   if (ways.length === 0 || (ways.length === 1 && ways[0] === 'none'))
     return { value: [], problems: [], parts: [{ path: [], text: 'none', origin: null }] };
-  if (ways.length > methodsMax) return refusal(` has ${ways.length} ways: at most ${methodsMax}`);
+  if (ways.length > methodsMax) return refusal(` has ${ways.length} methods: at most ${methodsMax}`);
   const plans: Stickiness[] = [];
   const problems: Problem[] = [];
   const parts: NestedValue[] = [];

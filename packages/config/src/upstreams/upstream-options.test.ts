@@ -57,7 +57,7 @@ test('reports every mistake with the upstream and the key', () => {
     `--upstream n2 url is ftp://a: expected ${url}`,
     '--upstream n3 wieght is not a known key: did you mean weight?',
     '--upstream n4 weight is 300: expected a whole number from 0 to 256',
-    '--upstream n5 is there twice: each upstream needs its own name',
+    '--upstream n5 appears twice: each upstream needs its own name',
     '--upstream: http://d is not an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"',
     '--upstream n6 url: it has a user name or password, which is not used here',
     `--upstream n7 url is http://a:0: expected ${url}`,

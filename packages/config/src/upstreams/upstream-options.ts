@@ -28,7 +28,7 @@ const address: OptionReader<string> = {
     textOf(written).includes('@')
       ? ['it has a user name or password, which is not used here']
       : textOf(written).startsWith('unix:')
-        ? [`a socket needs a path of at most ${socketPathBytesMax} bytes, counted from the root`]
+        ? [`a socket needs a path of at most ${socketPathBytesMax} bytes, as an absolute path`]
         : [],
 };
 
@@ -105,7 +105,7 @@ function readUpstreams(written: unknown, folder: string): FieldsResult<readonly 
       problems.push({ path: [], says: `: ${line.replace(/\/\/.*@/, '//…@')} is not ${example}` });
       continue;
     }
-    if (names.has(name)) problems.push({ path: [name], says: ' is there twice: each upstream needs its own name' });
+    if (names.has(name)) problems.push({ path: [name], says: ' appears twice: each upstream needs its own name' });
     names.add(name);
     const reading = upstreamShape.read(value, folder);
     problems.push(...under(name, reading.problems));

@@ -35,14 +35,16 @@ test('reports every mistake in versions with its path', () => {
   expect(problemsOf({ versions: { shares, headers: 'a', cookie: 'a b' } })).toEqual([
     `"pools.shop.versions.headers" ${file} is not a known key: did you mean header?`,
     `"pools.shop.versions.shares.v2" ${file} is half: expected a whole number from 0 to 100`,
-    expect.stringMatching(/^"pools\.shop\.versions\.shares" in \/a\/limpet\.config\.yaml has v 3: percent of the new/),
-    `"pools.shop.versions.shares" ${file} has 110 percent: 100 together at most`,
+    expect.stringMatching(
+      /^"pools\.shop\.versions\.shares" in \/a\/limpet\.config\.yaml has v 3: whole percentages of new/,
+    ),
+    `"pools.shop.versions.shares" ${file} has 110 percent: the shares must add up to at most 100`,
     expect.stringMatching(
       /^"pools\.shop\.versions\.cookie" in \/a\/limpet\.config\.yaml is a b: expected a cookie name/,
     ),
   ]);
   expect(problemsOf({ versions: 'v2' })[0]).toMatch(
-    /^"pools\.shop\.versions\.shares" in \S+ has v2: percent of the new/,
+    /^"pools\.shop\.versions\.shares" in \S+ has v2: whole percentages of new/,
   );
 });
 
@@ -50,13 +52,16 @@ test('refuses versions without an upstream, shares without a remembering stickin
   const versions = { shares: { v2: 5 } };
   const c1 = { url: 'http://b', version: 'v2' };
   for (const [pool, why] of [
-    [{ versions: { shares: { v3: 5 } } }, 'versions has a share for v3, and no upstream is of that version'],
-    [{ versions: { shares: { main: 5 } } }, 'versions has a share for main, which has whatever the others leave'],
-    [{ upstream: { n1: { ...c1, version: 'v1' }, c1 } }, 'its upstreams are of versions v1 and v2, and none is for'],
+    [{ versions: { shares: { v3: 5 } } }, 'versions has a share for v3, but no upstream runs that version'],
+    [{ versions: { shares: { main: 5 } } }, 'versions has a share for main, which gets all remaining users'],
+    [{ upstream: { n1: { ...c1, version: 'v1' }, c1 } }, 'its upstreams run the versions v1 and v2, so none is left'],
     [{ upstream: { n1: 'http://a', v2: c1 } }, 'v2 is an upstream and a version'],
-    [{ versions, stickiness: 'none' }, 'versions has shares, and stickiness none remembers nobody'],
-    [{ versions, stickiness: 'insert,hash;of=path' }, 'versions has shares, and stickiness hash remembers nobody'],
-    [{ versions, stickiness: 'ip;idle=0' }, 'versions has shares, and stickiness ip;idle=0 remembers nobody'],
+    [{ versions, stickiness: 'none' }, 'versions has shares, but stickiness none does not remember users'],
+    [
+      { versions, stickiness: 'insert,hash;of=path' },
+      'versions has shares, but stickiness hash does not remember users',
+    ],
+    [{ versions, stickiness: 'ip;idle=0' }, 'versions has shares, but stickiness ip;idle=0 does not remember users'],
   ] as const) {
     expect(problemsOf(pool)).toEqual([expect.stringContaining(`pool shop: ${why}`)]);
   }

@@ -4,7 +4,7 @@ import { cookieName, headerName, text, whole } from '../parsing/option-readers.t
 import type { NestedValue, Problem } from '../parsing/reader.ts';
 
 const percent = whole(0, 100);
-const allowed = 'percent of the new users by version, whole numbers, 100 together at most: v2=5 or v2=5,v3=10';
+const allowed = 'whole percentages of new users by version, adding up to at most 100: v2=5 or v2=5,v3=10';
 
 export const versionName = text(
   '<version>',
@@ -19,7 +19,7 @@ function readShares(written: unknown, folder: string): FieldsResult<Shares> {
   for (const [name, given] of isRecord(written) ? Object.entries(written) : readLine(written)) {
     const share = percent.read(typeof given === 'string' ? given.replace(/\s*%\s*$/, '') : given, folder);
     if (!isVersionName(name) || given === null) problems.push({ path: [], says: ` has ${show(name)}: ${allowed}` });
-    else if (Object.hasOwn(shares, name)) problems.push({ path: [name], says: ' is there twice' });
+    else if (Object.hasOwn(shares, name)) problems.push({ path: [name], says: ' appears twice' });
     else if (share === undefined)
       problems.push({ path: [name], says: ` is ${show(given)}: expected ${percent.allowed}` });
     else {
@@ -28,7 +28,7 @@ function readShares(written: unknown, folder: string): FieldsResult<Shares> {
     }
   }
   const sum = Object.values(shares).reduce((all, share) => all + share, 0);
-  if (sum > 100) problems.push({ path: [], says: ` has ${sum} percent: 100 together at most` });
+  if (sum > 100) problems.push({ path: [], says: ` has ${sum} percent: the shares must add up to at most 100` });
   return { value: shares, problems, parts: parts.length > 0 ? parts : [{ path: [], text: 'none', origin: null }] };
 }
 

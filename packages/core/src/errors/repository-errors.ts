@@ -12,13 +12,13 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: true,
     status: 503,
-    text: 'the change to the session was not saved, because the session store is out of memory; try again later (operator: raise maxmemory of Redis, or -m of memcached)',
+    text: "the change to the session was not saved, because the session store is out of memory; try again later (operator: raise Redis's maxmemory, or memcached's -m)",
   },
   LIMPET_STORE_READ_ONLY: {
     fault: 'operator',
     retryable: true,
     status: 503,
-    text: 'the change to the session was not saved, because the session store is read-only; try again later (operator: the address in --store leads to a replica)',
+    text: 'the change to the session was not saved, because the session store is read-only; try again later (operator: the address in --store points to a replica)',
   },
   LIMPET_STORE_REJECTED: {
     fault: 'operator',
@@ -42,13 +42,13 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the store needs @redis/client {needed} or later, and {version} is installed: run npm install @redis/client@{needed}. If the app uses the package redis, npm keeps an older client for that',
+    text: 'the store needs @redis/client {needed} or later, and {version} is installed: run npm install @redis/client@{needed}. If the app uses the redis package, npm keeps an older client for that package',
   },
   LIMPET_SEAL_TOO_LARGE: {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'the sealed session would take {characters} characters of a cookie and may take {max}: nothing of the change is saved; keep such data elsewhere and its key in the session, or choose another --store',
+    text: 'the sealed session needs a cookie of {characters} characters, and the limit is {max}: the change was not saved; store large data elsewhere and keep only its key in the session, or choose another --store',
   },
   LIMPET_STORE_FIELD: {
     fault: 'app',
@@ -72,7 +72,7 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the cluster that runs in {dir} keeps its sessions in {running}, and {given} was asked for: start it with the same --store, or end it with `limpet stop` first',
+    text: 'the cluster that runs in {dir} keeps its sessions in {running}, and {given} was asked for: start it with the same --store, or stop it with `limpet stop` first',
   },
 } as const satisfies Record<string, ErrorEntry>;
 

@@ -53,7 +53,7 @@ export const latencyBoundsMs: readonly number[] = [
 export const requestMetrics = {
   latency: {
     name: 'limpet_response_latency_seconds',
-    help: 'Time from the head of a request until its response begins.',
+    help: "Time from receiving a request's headers until its response begins.",
     advice: "If it rises, check for a blocked event loop, then for a slow store, then the app's own backends.",
     bounds: latencyBoundsMs,
   },
@@ -67,27 +67,27 @@ export const requestMetrics = {
   queueRefusals: {
     name: 'limpet_queue_refusals_total',
     help: "Requests that were refused because they had waited too long in the node's queue, or because it was full.",
-    advice: 'If the node has processor time to spare, raise `--node-requests`.',
+    advice: 'If the node has CPU time to spare, raise `--node-requests`.',
   },
   droppedWrites: {
     name: 'limpet_dropped_writes_total',
-    help: 'Requests such as POST, PUT and DELETE that have not run, and whose client had left before it could be told so.',
+    help: 'Requests such as POST, PUT and DELETE that were not run, and whose client disconnected before Limpet could report that.',
     advice:
-      'They were refused in an overload, or no node has taken them in time. Their users may believe that they have run.',
+      'They were refused during an overload, or no node accepted them in time. Their users may believe that the requests succeeded.',
   },
   retries: {
     name: 'limpet_retries_total',
     help: 'Attempts beyond the first one.',
-    advice: 'They are normal right after a crash or a drain. `--log-level debug` logs each.',
+    advice: 'They are normal right after a crash or a drain. `--log-level debug` logs each retry.',
   },
   failovers: {
     name: 'limpet_failovers_total',
-    help: 'Retries that went to another node than the previous attempt, counted at the node that took over.',
+    help: 'Retries that went to a different node from the previous attempt, counted at the node that took over.',
   },
   exceptions: {
     name: 'limpet_balancer_exceptions_total',
-    help: 'Exceptions in a balancer that have ended one request or connection.',
-    advice: "Each is a bug in Limpet or Node. The balancer's output has the stack.",
+    help: 'Exceptions in a balancer that aborted one request or connection.',
+    advice: "Each is a bug in Limpet or Node. The balancer's log has the stack trace.",
   },
 } satisfies MetricTable;
 
@@ -131,7 +131,7 @@ export const repositoryMetrics = {
   lost: {
     name: 'limpet_repository_lost_total',
     help: 'Changes that Limpet has acknowledged and that the external store does not have.',
-    advice: "Users miss this data: check the store's persistence settings.",
+    advice: "Users have lost this data: check the store's persistence settings.",
   },
 } satisfies MetricTable;
 

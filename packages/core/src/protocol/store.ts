@@ -117,10 +117,10 @@ function parsePlace(url: string): RepositoryAddress | string {
   const scheme = Object.hasOwn(schemes, name) ? schemes[name] : undefined;
   if (scheme === undefined) {
     const known = Object.keys(schemes).map((one) => `${one}://`);
-    return `a store is buddy, memory, sealed, a URL that begins with ${known.join(', ')}, or a module that exports a client of Redis`;
+    return `a store is buddy, memory, sealed, a URL that begins with ${known.join(', ')}, or a module that exports a Redis client`;
   }
   // The rest of that password would be taken for the host, and shown.
-  if (/[?&]sentinel\w+=.*@/.test(rest)) return 'write an @ in the login of the Sentinels as %40';
+  if (/[?&]sentinel\w+=.*@/.test(rest)) return 'write an @ in the Sentinel credentials as %40';
   const at = rest.lastIndexOf('@');
   const [, servers = '', path = '', query = ''] =
     /^([^/?#]*)(?:\/([^?#]*))?(?:\?([^#]*))?$/.exec(rest.slice(at + 1)) ?? [];
@@ -131,11 +131,11 @@ function parsePlace(url: string): RepositoryAddress | string {
     .split(',')
     .map((server) => parseHost(server, how.sentinel === null ? scheme.port : sentinelPort));
   if (hosts.length > hostsMax || !hosts.every((host) => host !== null))
-    return `the part after ${name}:// must be a host, or a host and a port, with commas between several`;
+    return `the part after ${name}:// must be a host, or a host and a port, or several of those separated by commas`;
   const isMany = scheme.kind === 'redis' && hosts.length > 1 && !how.isCluster && how.sentinel === null;
   if (isMany)
     return 'several Redis servers are a Cluster (add ?cluster) or Sentinels (add ?sentinel=<name of the master>)';
-  if (!/^\d{0,4}$/.test(path)) return 'the path of the URL is the number of a database, such as /1';
+  if (!/^\d{0,4}$/.test(path)) return 'the path of the URL must be a database number, such as /1';
   const database = Number(path);
   if (database > 0 && (how.isCluster || scheme.kind === 'memcached')) return 'there is only database 0 there';
   return {
@@ -161,7 +161,7 @@ function parseQuery(
       ? /^(?:true)?$/.test(cluster ?? '') && (sentinelUsername ?? sentinelPassword) === undefined
       : /^[\w.-]{1,100}$/.test(sentinel) && cluster === undefined;
   if (!isRight || Object.keys(others).length > 0)
-    return 'after the ? of the URL stand, joined by &: prefix=<text>, and cluster or sentinel=<name of the master>, which sentinelUsername= and sentinelPassword= may follow';
+    return "the URL's query accepts prefix=<text>, and either cluster or sentinel=<name of the master>, joined by &; with sentinel, it also accepts sentinelUsername= and sentinelPassword=";
   const prefix = decodePart(written);
   // Braces would choose the slot in a Cluster.
   if (written !== undefined && !/^[\w.:/-]{1,100}$/.test(prefix ?? ''))

@@ -46,7 +46,7 @@ describe('replayable routes', () => {
   });
 
   const problems: readonly [text: string, problem: RegExp][] = [
-    ['', /is not a method, one blank and a path/],
+    ['', /is not a method, a space and a path/],
     ['/cart', /is not a method/],
     ['POST /cart /other', /is not a method/],
     ['post /cart', /capitals/],

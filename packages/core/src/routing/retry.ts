@@ -268,9 +268,9 @@ const segmentPattern = /^(?:[A-Za-z0-9._~!$&'()+;=:@-]|%[0-9A-Fa-f]{2})*$/;
 /** The route spelled by `text`, or what is wrong with it. */
 export function parseReplayable(text: string): ReplayableRoute | string {
   const [method = '', path, ...more] = text.trim().split(/ +/);
-  if (path === undefined || more.length > 0) return `"${text}" is not a method, one blank and a path`;
+  if (path === undefined || more.length > 0) return `"${text}" is not a method, a space and a path`;
   if (!methodPattern.test(method)) return `"${text}" does not begin with a method in capitals`;
-  if (isIdempotent(method)) return `"${text}" says nothing: ${method} is run again anyway`;
+  if (isIdempotent(method)) return `"${text}" has no effect: ${method} is run again anyway`;
   if (!path.startsWith('/')) return `"${text}" has a path that does not begin with /`;
   const all = path.slice(1).split('/');
   const isOpen = all.at(-1) === '**';

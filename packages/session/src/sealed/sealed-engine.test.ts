@@ -141,7 +141,7 @@ describe('a sealed cookie', () => {
 
   test('is refused, with the sizes, when it would be too large', () => {
     expect(() => cookieOf(open(), { text: 'x'.repeat(3_000) })).toThrow(
-      /would take 4\d\d\d characters .* may take 3900/,
+      /needs a cookie of 4\d\d\d characters, and the limit is 3900/,
     );
     expect(read(open(), cookieOf(open(), { text: 'x'.repeat(2_600) }))).toEqual({ text: 'x'.repeat(2_600) });
   });

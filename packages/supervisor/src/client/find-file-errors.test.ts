@@ -33,9 +33,9 @@ test('names each invalid file with its reason', () => {
     { cert: fixture('one.cert.pem'), key: fixture('two.key.pem') },
   ];
   expect(reasons({ runDir: folder, secretFile: none, tls })).toEqual([
-    `the secret file ${none} is refused: it does not exist`,
-    `the TLS file ${none} is refused: it does not exist`,
-    expect.stringMatching(/^the TLS file .*two\.key\.pem is refused: it is no key in PEM for the certificate/),
+    `the secret file ${none} cannot be used: it does not exist`,
+    `the TLS file ${none} cannot be used: it does not exist`,
+    expect.stringMatching(/^the TLS file .*two\.key\.pem cannot be used: it is not a PEM key for the certificate/),
   ]);
 });
 

@@ -21,7 +21,7 @@ export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
     return hello.role === 'command' || admit(cluster, hello, peer);
   },
   refused: ({ role, name, incarnation }) =>
-    cluster.warn(`the ${role} of ${name}.${incarnation} was refused: it has other keys than this cluster`),
+    cluster.warn(`the ${role} of ${name}.${incarnation} was refused: its keys differ from this cluster's`),
   message(peer, message) {
     if (message.kind === 'active') onActivity(cluster, message);
     else if (message.kind === 'spawned' && message.pid !== null) cluster.port.killLate(message.pid);

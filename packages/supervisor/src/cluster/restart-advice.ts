@@ -46,7 +46,7 @@ function adviseOnInstanceZero(cluster: ClusterContext): string | null {
   const commands = surplus
     .slice(zeros.length === surplus.length ? 1 : 0)
     .map(({ slot }) => `limpet restart ${slot.id}`);
-  return `${twice}. To leave one, run ${commands.join(' and ')}`;
+  return `${twice}. To run it only once, run ${commands.join(' and ')}`;
 }
 
 /** Call when the app has closed its server in this worker, or has replaced it with another. */

@@ -80,7 +80,7 @@ export class RunDirectoryGuard {
     try {
       if (sessionLog === null || !sessionLog.renew()) return;
       this.#environment.warn(
-        `the session log ${sessionLog.path} was deleted, and the nodes write it again; exclude it from cleanups (systemd: RemoveIPC=no), or choose another place with --session-log <dir>`,
+        `the session log ${sessionLog.path} was deleted, and the nodes write it again; exclude it from cleanups (systemd: RemoveIPC=no), or choose another directory with --session-log <dir>`,
       );
     } catch (error) {
       this.#failed(reasonOf(error));

@@ -63,7 +63,7 @@ async function refuseDaemon(
   killDaemons(daemons);
   worker.failure ??= 'it has started a daemon and exited, but the server has to stay in the foreground';
   cluster.workers.warnOnce(
-    `the app has exited and left a process in the background, which Limpet has ended. Turn the app's daemon mode off. If its server is then still a child process, run it as it is: ${cluster.workers.formatAsIsStart(worker)}`,
+    `the app has exited and left a process in the background, which Limpet has stopped. Turn the app's daemon mode off. If its server is then still a child process, run it as it is: ${cluster.workers.formatAsIsStart(worker)}`,
   );
 }
 

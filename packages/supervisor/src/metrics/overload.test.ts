@@ -14,7 +14,7 @@ const both = ['n1', 'n2'];
 
 test('prints one line when an overload begins and one when it ends, also if it pauses', () => {
   expect(messagesOf([[], ['n2'], both, [], both, [], [], [], []], { nodes: 2, processors: 2 })).toEqual([
-    'n1 and n2 are overloaded: the app keeps the event loop busy and clients give up, so the excess requests get 503. With --node-requests and a short --queue-timeout, they get it before clients give up. Every processor has a node already, so only cheaper pages or more processors help',
+    'n1 and n2 are overloaded: the app keeps the event loop busy and clients give up, so the excess requests get 503. With --node-requests and a short --queue-timeout, the 503 arrives before clients give up. Every processor has a node already, so only faster pages or more processors can help',
     'the overload of n1 and n2 has ended after 4 s. 3,000 requests were refused',
   ]);
 });

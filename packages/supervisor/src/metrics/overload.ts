@@ -46,7 +46,7 @@ export class OverloadWatch {
     if (this.#isAnnounced) return nowMs - this.#seenAtMs >= calmMs ? this.#end() : null;
     this.#isAnnounced = true;
     const nodes = this.#sortedNodes;
-    const message = `${listOf(nodes)} ${nodes.length === 1 ? 'is' : 'are'} overloaded: the app keeps the event loop busy and clients give up, so the excess requests get 503. With --node-requests and a short --queue-timeout, they get it before clients give up. ${remedyFor(nodes.length, capacity)}`;
+    const message = `${listOf(nodes)} ${nodes.length === 1 ? 'is' : 'are'} overloaded: the app keeps the event loop busy and clients give up, so the excess requests get 503. With --node-requests and a short --queue-timeout, the 503 arrives before clients give up. ${remedyFor(nodes.length, capacity)}`;
     return { kind: 'overload', change: 'began', nodes, message };
   }
 
@@ -70,7 +70,7 @@ function remedyFor(overloaded: number, { nodes, processors }: Capacity): string 
   if (overloaded < nodes) return 'The other nodes keep up. With --rebalance, Limpet moves busy users to them';
   if (nodes < processors)
     return `The machine has ${processors} processors: if the app can run in more processes, use them with limpet scale ${processors}`;
-  return 'Every processor has a node already, so only cheaper pages or more processors help';
+  return 'Every processor has a node already, so only faster pages or more processors can help';
 }
 
 const listOf = (nodes: readonly string[]): string =>

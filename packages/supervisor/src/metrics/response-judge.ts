@@ -159,7 +159,7 @@ export class ResponseJudge {
   #adviseReadyPath({ slot, wasUnavailable }: JudgedWorker): void {
     if (this.#hasAdvised || wasUnavailable || this.#options.watch || this.#options.readyPath !== null) return;
     this.#hasAdvised = true;
-    this.#warn(`${slot.id} serves now, but failed requests in the moment after it listened. ${readyPathRemedy}`);
+    this.#warn(`${slot.id} serves now, but failed some requests just after it started listening. ${readyPathRemedy}`);
   }
 
   /** A worker about which nothing is known counts as serving, as it would under pm2. */

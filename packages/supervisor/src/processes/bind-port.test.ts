@@ -58,7 +58,7 @@ describe('listener', () => {
     try {
       await expect(bind(port)).rejects.toMatchObject({
         code: 'LIMPET_PORT_IN_USE',
-        message: `port ${port} on 127.0.0.1 is in use by another program: stop that one, or choose another port with --port`,
+        message: `port ${port} on 127.0.0.1 is in use by another program: stop that program, or choose another port with --port`,
       });
     } finally {
       other.close();

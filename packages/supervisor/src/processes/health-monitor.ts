@@ -179,7 +179,7 @@ export class HealthMonitor {
         this.#report(
           effect,
           activity !== null
-            ? `${node} ${activity}. Its users wait, and it gets no new sessions until it goes on`
+            ? `${node} ${activity}. Its users wait, and it gets no new sessions until it continues`
             : `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}${this.#describeOutage(node)}`,
         );
         return;
@@ -225,7 +225,7 @@ function silence(clock: SilenceCause, ms: number): string {
 export const describeHangLimit = (clock: SilenceCause, hangKillMs: number): string =>
   clock === 'loop'
     ? `--hang-timeout allows ${hangKillMs / 1_000} s`
-    : 'a stopped process is not given the time of --hang-timeout';
+    : '--hang-timeout does not apply to a stopped process';
 
 const lastRemedy = '. Limpet kills the only node if you start it with --hang-timeout';
 

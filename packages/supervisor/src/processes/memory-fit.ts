@@ -25,7 +25,7 @@ export function explainMisfit({ nodes, workerBytes, ownBytes, limitBytes, machin
   const fitting = Math.max(1, Math.floor((roomBytes - ownBytes) / workerBytes));
   const [room, remedy] =
     limitBytes < machineBytes ? ['the memory limit', 'raise the limit'] : ["this machine's memory", 'add memory'];
-  return `${nodes} nodes will not fit into ${room} of ${mib(roomBytes)}: a worker takes ${mib(workerBytes)} at its start, so the cluster needs ${mib(neededBytes)}. Start with --nodes ${fitting} at most, or ${remedy}`;
+  return `${nodes} nodes will not fit into ${room} of ${mib(roomBytes)}: a worker uses ${mib(workerBytes)} at startup, so the cluster needs ${mib(neededBytes)}. Start with --nodes ${fitting} at most, or ${remedy}`;
 }
 
 /** Compares a ready worker with the memory that the cluster may have. A balancer is about as large as the supervisor. */

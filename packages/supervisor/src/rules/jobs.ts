@@ -138,8 +138,8 @@ export function decideJob(job: JobRecord, facts: JobFacts): JobStep {
     return { kind: 'skip', warning: `the clock has gone back, and the schedule of ${name} follows it` };
   if (nowMs < dueAtMs) return { kind: 'wait' };
   const skip = (why: string): JobStep => ({ kind: 'skip', warning: `a run of ${name} is skipped, because ${why}` });
-  if (isBusy) return skip('the run before it has not ended');
-  if (nowMs - dueAtMs > lateMsMax) return skip('its time has passed more than three hours ago');
+  if (isBusy) return skip('the previous run has not finished');
+  if (nowMs - dueAtMs > lateMsMax) return skip('it was due more than three hours ago');
   return { kind: mayStart ? 'start' : 'wait' };
 }
 
@@ -172,7 +172,7 @@ export const findEndsEveryMs = (job: JobRecord, nowMs: number): number | null =>
 export function findJobFailure(job: JobRecord, nowMs: number, isOverdue = false): string | null {
   const { name, lastEnd, shortLives } = job;
   if (isOverdue)
-    return `a run of ${name} has outlasted the time of the next, and holds up all later ones: limpet kill ${name} ends it`;
+    return `a run of ${name} is overdue, and is blocking all later runs: to abort it, use limpet kill ${name}`;
   if (lastEnd === null || job.isDrained) return null;
   const advice = `(${lastEnd.how}): see limpet logs ${name}`;
   if (isScheduled(job)) return lastEnd.hasFailed ? `the last run of ${name} has failed ${advice}` : null;

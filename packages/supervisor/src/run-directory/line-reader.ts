@@ -151,5 +151,5 @@ export function findLastLines(
 /** A truncated JSON line must stay valid JSON for log parsers. */
 function markCut(text: string, characters: number): string {
   if (text.startsWith('{')) return JSON.stringify({ cut: true, characters, text });
-  return `${text} … (cut: the line has ${characters} characters)`;
+  return `${text} … (truncated: the line has ${characters} characters)`;
 }

@@ -67,7 +67,7 @@ describe('output', () => {
     file.finish();
     file.close();
     expect(lines).toHaveLength(3);
-    expect(lines[0]).toMatch(/^x+ … \(cut: the line has 3000000 characters\)$/);
+    expect(lines[0]).toMatch(/^x+ … \(truncated: the line has 3000000 characters\)$/);
     expect(JSON.parse(lines[1] ?? '')).toEqual({
       cut: true,
       characters: json.length,

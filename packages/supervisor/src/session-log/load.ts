@@ -157,7 +157,7 @@ async function copyOrReturn(
             ? `the sessions in connect-redis' keys stay in ${repository}, and their users are signed out here. To keep them, first run with that store and --connect-redis move until they have all been used`
             : null,
         (error) =>
-          `${repository} still offers the sessions to other machines, also after a sign-out here (${reasonOf(error)}): when you return to it, start this machine first`,
+          `${repository} still offers the sessions to other machines, even after a sign-out here (${reasonOf(error)}): when you return to it, start this machine first`,
       );
       if (message !== null) emit({ kind: 'warning', message });
     };

@@ -43,7 +43,7 @@ export function decideLogLocation(
   if (sessionLog !== null || sessionSyncMs > 0) return { directory: sessionLog ?? fallback, warning: null };
   const inRunDirectory = (why: string): LogLocation => ({
     directory: fallback,
-    warning: `the session log is in ${fallback}, because ${why}; --session-log <dir> chooses the place`,
+    warning: `the session log is in ${fallback}, because ${why}; --session-log <dir> sets another directory`,
   });
   if (freeBytes === null) return inRunDirectory(`there is no writable ${sharedMemory}`);
   const needed = Math.max(Math.min(freeBytesMin, sessionLogBytes ?? freeBytesMin), growthFactor * loadBytes);
@@ -52,7 +52,7 @@ export function decideLogLocation(
   if (keepSessions) return inRunDirectory(little);
   return {
     directory: sharedMemory,
-    warning: `${little}; the session log is there all the same, because --keep-sessions off keeps sessions off the disk`,
+    warning: `${little}; the session log is stored there anyway, because --keep-sessions off keeps sessions off the disk`,
   };
 }
 

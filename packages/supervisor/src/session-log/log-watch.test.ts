@@ -50,7 +50,7 @@ test('warns once before the log is full, and once when sessions are evicted', ()
   watch.record({ ...crowded, evicted: 5 }, { ...crowded, evicted: 2 }, 2);
   expect(told).toEqual([
     expect.stringMatching(/62 %.*--session-log-bytes/),
-    expect.stringContaining('ended to make room'),
+    expect.stringContaining('evicted to make room'),
   ]);
   expect(watch.status([])).toMatchObject({ evicted: 5, problems: [told[0]] });
 });

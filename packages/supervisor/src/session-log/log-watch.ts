@@ -6,7 +6,7 @@ import type { WorkerStats } from '../base/control-server.ts';
 const quietMs = 10 * 60_000;
 
 const evictionWarning =
-  'sessions are ended to make room: first those that a GET has created and that never came back, then those without a lifetime; --node-sessions, --node-session-bytes and --session-log-bytes set the limits';
+  'sessions are being evicted to make room: first those that a GET created and that were never used again, then those without a lifetime; --node-sessions, --node-session-bytes and --session-log-bytes set the limits';
 
 /** The session logs of all nodes. */
 export interface SessionLogStatus {
@@ -93,11 +93,11 @@ export class LogWatch {
       Math.round((100 * liveBytes) / Math.max(1, limitBytes)),
       Math.round(limitBytes / 1024 ** 2),
     ];
-    return `sessions take ${share} % of the ${limit} MB that the session log in ${this.#folder} may have: from ${100 * liveShares.new} % on, a new session is refused, or ends one that has no lifetime or that a crawler has left; raise --session-log-bytes or make room there, or lower --idle`;
+    return `sessions take ${share} % of the ${limit} MB allowed for the session log in ${this.#folder}: at ${100 * liveShares.new} %, a new session is refused, or evicts a session that has no lifetime or that a crawler left behind; raise --session-log-bytes, free some space there, or lower --idle`;
   }
 
   #describeError(error: string): string {
-    return `the session log in ${this.#folder} has failed (${error}): a change that cannot be written is refused with 503; make room there, raise --session-log-bytes, or stop and start with another --session-log <dir>`;
+    return `the session log in ${this.#folder} has failed (${error}): a change that cannot be written is refused with 503; free some space there, raise --session-log-bytes, or stop and start with another --session-log <dir>`;
   }
 
   #describeDamage(count: number): string {

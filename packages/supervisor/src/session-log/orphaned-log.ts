@@ -34,7 +34,7 @@ export function recoverOrphanedLog(
   };
   const folder = readLogFolder(path) ?? assumeLogFolder(path, run);
   if (folder === null || !existsSync(logsIn(path))) {
-    const message = `the session log ${path} is gone: the sessions that Limpet had not saved are lost; --session-sync 1s keeps the session log on disk, over a reboot and for a new container`;
+    const message = `the session log ${path} is gone: the sessions that Limpet had not saved are lost; --session-sync 1s keeps the session log on disk, where it survives a reboot or a new container`;
     return forget({ kind: 'warning', message });
   }
   if (belongsElsewhere(folder, run)) {

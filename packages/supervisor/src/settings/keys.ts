@@ -59,7 +59,7 @@ function readSecrets(path: string): readonly string[] {
   if (text.includes('\0'.repeat(secretCharactersMin)))
     throw refuse('it is damaged: a part of it is zeros; restore or replace it');
   const lines = text.split(/\r?\n/).filter((line) => line !== '');
-  if (lines.length === 0) throw refuse('it is empty; put one secret on each line; the first signs');
+  if (lines.length === 0) throw refuse('it is empty; put one secret on each line; the first is used for signing');
   if (lines.length > secretsMax) throw refuse(`it has ${lines.length} lines, at most ${secretsMax} are used`);
   for (const [index, line] of lines.entries()) {
     const place = `line ${index + 1}`;
@@ -94,7 +94,7 @@ export function readPrivately(path: string, refuse: (why: string) => LimpetError
     // A Windows drive shows this mode for every file, whatever chmod is told.
     if ((stat.mode & 0o777) === 0o777)
       throw refuse(
-        'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or name a place there with --run-dir or --secret-file. Elsewhere, give it the mode 600',
+        'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or pass a path there to --run-dir or --secret-file. Elsewhere, set its mode to 600',
       );
     if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${shellWord(path)}`);
     return new TextDecoder().decode(readFileSync(fd));

@@ -163,7 +163,7 @@ export function planStart(
   // Other links may never change, such as /tmp on macOS.
   if (release !== undefined && inFolder(runDir, release, sep) !== runDir && basename(release.link) === 'current')
     warnings.push(
-      `the run directory is inside the release that ${release.link} points to: commands will not find it after the link changes. Set --run-dir to a folder outside`,
+      `the run directory is inside the release that ${release.link} points to: commands will not find it after the symlink changes. Set --run-dir to a folder outside`,
     );
   if (before?.isDeployed !== true) return { desired: fresh, warnings };
 

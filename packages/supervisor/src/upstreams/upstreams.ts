@@ -232,7 +232,7 @@ export class Upstreams {
     const [fullName, ...others] = known.filter((one) => one === name || one.endsWith(`/${name}`));
     if (fullName === undefined) throw badCommand(`there is no "${name}"; in pools there is ${known.join(', ')}`);
     if (others.length === 0) return fullName;
-    throw badCommand(`several pools have a "${name}": say which, of ${[fullName, ...others].join(', ')}`);
+    throw badCommand(`several pools have a "${name}": choose one of ${[fullName, ...others].join(', ')}`);
   }
 
   /** Throws unless another upstream can take new clients. */
@@ -251,7 +251,7 @@ export class Upstreams {
     }
     if (others.length === 0) return upstream;
     const names = [upstream, ...others].map((one) => `${one.pool}/${one.name}`).join(', ');
-    throw badCommand(`several pools have a "${name}": say which, of ${names}`);
+    throw badCommand(`several pools have a "${name}": choose one of ${names}`);
   }
 
   #operate(upstream: Upstream, change: 'drain' | 'undrain' | 'drained', message: string): void {

@@ -28,10 +28,16 @@ test('has no certificate for an unknown name or an address', () => {
 });
 
 test.each([
-  [{ cert: fixture('one.cert.pem'), key: fixture('two.key.pem') }, /two\.key\.pem is refused: it is no key in PEM for/],
-  [{ cert: fixture('one.key.pem'), key: fixture('one.key.pem') }, /one\.key\.pem is refused: it is not a certificate/],
-  [{ cert: fixture('none.pem'), key: fixture('one.key.pem') }, /none\.pem is refused: it does not exist/],
-  [{ cert: fixture(''), key: fixture('one.key.pem') }, /tls\/ is refused: it cannot be read/],
+  [
+    { cert: fixture('one.cert.pem'), key: fixture('two.key.pem') },
+    /two\.key\.pem cannot be used: it is not a PEM key for/,
+  ],
+  [
+    { cert: fixture('one.key.pem'), key: fixture('one.key.pem') },
+    /one\.key\.pem cannot be used: it is not a certificate/,
+  ],
+  [{ cert: fixture('none.pem'), key: fixture('one.key.pem') }, /none\.pem cannot be used: it does not exist/],
+  [{ cert: fixture(''), key: fixture('one.key.pem') }, /tls\/ cannot be used: it cannot be read/],
 ])('refuses an unusable file with its name and the reason', (files, message) => {
   expect(() => new Certificates([files])).toThrow(message);
 });
@@ -42,7 +48,7 @@ test('refuses a key with a passphrase, a misordered chain and a binary certifica
   const read = (name: string) => readFileSync(fixture(name), 'utf8');
   writeFileSync(chain, read('two.cert.pem') + read('one.cert.pem'));
   expect(() => new Certificates([{ cert: chain, key: fixture('one.key.pem') }])).toThrow(
-    /chain\.pem is refused: its certificates are in the wrong order/,
+    /chain\.pem cannot be used: its certificates are in the wrong order/,
   );
   expect(() => new Certificates([{ cert: chain, key: fixture('two.key.pem') }])).not.toThrow();
   writeFileSync(chain, new X509Certificate(read('one.cert.pem')).raw);
@@ -53,7 +59,7 @@ test('refuses a key with a passphrase, a misordered chain and a binary certifica
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     writeFileSync(locked, privateKey.export({ type, format: 'pem', cipher: 'aes-128-cbc', passphrase: 'x' }));
     const files = { cert: fixture('one.cert.pem'), key: locked };
-    expect(() => new Certificates([files]), type).toThrow(/locked\.pem is refused: it has a passphrase/);
+    expect(() => new Certificates([files]), type).toThrow(/locked\.pem cannot be used: it has a passphrase/);
   }
   rmSync(folder, { recursive: true });
 });

@@ -85,7 +85,7 @@ function loadPair(files: CertificateFiles): LoadedCertificate {
     loadTls().createSecureContext({ cert, key });
     return { pair: { cert, key }, leaf, file: files.cert };
   } catch (error) {
-    const why = `it is no key in PEM for the certificate ${files.cert}`;
+    const why = `it is not a PEM key for the certificate ${files.cert}`;
     const found = isMisordered(cert, key) ? { file: files.cert, why: reorder } : { file: files.key, why };
     throw new LimpetError('LIMPET_TLS', found, error);
   }

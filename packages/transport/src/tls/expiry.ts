@@ -17,5 +17,5 @@ export function findExpiryWarning(
   if (leftMs > 0 && leftMs >= overdueShare * (validUntilMs - validFromMs)) return null;
   const when = formatTime(validUntilMs);
   const what = leftMs > 0 ? `expires on ${when}` : `expired on ${when}, so browsers refuse the site`;
-  return `the certificate from ${file} ${what}: renew it. With certbot, \`certbot renew --dry-run\` shows why the renewal fails. With --domain, one name that no longer leads here fails it for all: remove that name with \`limpet service install --drop-domain <name>\``;
+  return `the certificate from ${file} ${what}: renew it. With certbot, \`certbot renew --dry-run\` shows why the renewal fails. With --domain, the renewal fails for all names if one of them no longer points to this machine: remove that name with \`limpet service install --drop-domain <name>\``;
 }

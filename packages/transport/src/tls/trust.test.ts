@@ -25,7 +25,9 @@ test("trusts what Node trusts, and the pool's own file too", () => {
 
 test('refuses a missing file or one without a certificate by name', () => {
   const key = file('one.key.pem');
-  expect(() => trustOf({ caFile: key, isVerified: true })).toThrow(`the TLS file ${key} is refused: it has no cert`);
+  expect(() => trustOf({ caFile: key, isVerified: true })).toThrow(
+    `the TLS file ${key} cannot be used: it has no cert`,
+  );
   const missing = file('nobody.pem');
   expect(() => trustOf({ caFile: missing, isVerified: true })).toThrow('it does not exist');
 });

@@ -28,7 +28,7 @@ export function trustOf({
     // Parsed only to report a bad file by name. OpenSSL would silently ignore it.
     new X509Certificate(pem);
   } catch (error) {
-    throw new LimpetError('LIMPET_TLS', { file: caFile, why: 'it has no certificate in PEM' }, error);
+    throw new LimpetError('LIMPET_TLS', { file: caFile, why: 'it has no PEM certificate' }, error);
   }
   // The option `ca` replaces the certificates that Node trusts by default, so they must be listed again.
   return { ...trust, ca: [...loadTls().getCACertificates(), pem] };

@@ -91,7 +91,7 @@ export function followUnreadBody(
 function failAtEnd(req: IncomingMessage, res: ServerResponse): void {
   const error = Object.assign(new Error('aborted'), { code: 'ECONNRESET' });
   containError(error, () =>
-    process.stdout.write('limpet: an upload was cut after its response, and the app has not caught that error\n'),
+    process.stdout.write('limpet: an upload was aborted after its response, and the app has not caught that error\n'),
   );
   const fail = (): void => {
     for (const name of headMethods) Object.assign(res, { [name]: () => res });

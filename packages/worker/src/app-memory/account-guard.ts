@@ -14,11 +14,11 @@ const failuresMin = 3;
 const remedy =
   'Keep accounts in a database, give them random ids, or end sessions at each restart with --adopt-sessions off';
 const texts = {
-  replaced: `an id in a kept session means another person in this process, so that sign-in was ended. ${remedy}`,
-  doubtful: `an id in a kept session has other names in this process than at its sign-in. The user stays signed in, because that may be a rename. But if the app numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
+  replaced: `a user id in a stored session belongs to a different person in this process, so that user was signed out. ${remedy}`,
+  doubtful: `a user id in a stored session has a different name in this process than it had at sign-in. The user stays signed in, because the account may have been renamed. But if the app numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
   failing:
-    'deserializeUser keeps failing for users who signed in at another process, who then get errors. Let it give false for an unknown user. If accounts are in memory, keep them in a database, or start with --adopt-sessions off',
-  numbered: `a session has a small number as its user, and the app shows no database. If it numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
+    'deserializeUser keeps failing for users who signed in at another process, who then get errors. Have it return false for an unknown user. If accounts are in memory, keep them in a database, or start with --adopt-sessions off',
+  numbered: `a session has a small number as its user id, and the app does not seem to use a database. If the app numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
 };
 
 /** A table of SQLite that may have accounts. */

@@ -15,7 +15,7 @@ import { type StorageScope, StorageSigns } from './storage-signs.ts';
 export function watchAppMemory(findings: MemoryFindings, sessions: SessionFindings, scope: StorageScope): () => void {
   const isKept = (store: object): boolean => isAdopted(store) || sessions.isImported;
   const files = new OverwrittenFiles((file) => {
-    const text = `${printable(file)} is written by several processes, each over what the others wrote. If it holds records, some are lost (docs/compatibility.md). ${dataFileRemedy}, and deploy without --over and --keep-old`;
+    const text = `${printable(file)} is written by several processes, which overwrite each other's changes. If it holds records, some are lost (docs/compatibility.md). ${dataFileRemedy}, and deploy without --over and --keep-old`;
     findings.add('data file', { text, withOneNode: true });
   });
   const signs = new StorageSigns(files, scope);

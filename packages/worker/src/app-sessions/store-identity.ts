@@ -226,7 +226,7 @@ class ScopedIdentity implements StoreIdentity {
 }
 
 const uncertain =
-  'a session was not opened, because it may belong to another session store that the app makes during requests. If the app has only one, make it when the app starts';
+  'a session was not opened, because it may belong to another session store that the app creates during requests. If the app has only one store, create it when the app starts';
 
 /** Gives each memory store of the app its identity, and finds those that cannot be told apart. */
 export class StoreIdentities {

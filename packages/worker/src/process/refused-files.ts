@@ -31,7 +31,7 @@ function report(service: string, folder: string, readiness: Readiness, error: un
   if (file.split(sep)[0] === '..') return;
   const install = `limpet service install --name ${service}`;
   if (isDenied(dest)) {
-    const text = printable(`the app may not read ${file}. To let it, run as root: ${install}`);
+    const text = printable(`the app may not read ${file}. To allow it, run as root: ${install}`);
     // `sed -i` keeps a file's mode, but not the group that the install gave it. The app would start with its fallback secrets.
     if (!readiness.isReady && isClosedByInstall(service, file, dest)) {
       process.stderr.write(`LIMPET_FILE_CLOSED: ${text}\n`);
@@ -41,7 +41,7 @@ function report(service: string, folder: string, readiness: Readiness, error: un
     return;
   }
   const wanted = syscall === 'mkdir' || dirname(file) === '.' ? file : dirname(file);
-  const text = `the app may not write ${file}. To let it, run as root: ${install} --writable ${shellWord(wanted)}`;
+  const text = `the app may not write ${file}. To allow it, run as root: ${install} --writable ${shellWord(wanted)}`;
   warnOnce('LIMPET_FILE_READ_ONLY', printable(text));
 }
 

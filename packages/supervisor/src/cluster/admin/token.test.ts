@@ -25,7 +25,7 @@ test('refuses a token file that others can read, is empty or cannot be created, 
   expect(() => loadToken(open)).toThrow(refused('chmod 600'));
   const empty = join(folder, 'empty');
   writeFileSync(empty, '\n', { mode: 0o600 });
-  expect(() => loadToken(empty)).toThrow(refused('remove it'));
+  expect(() => loadToken(empty)).toThrow(refused('delete it'));
   mkdirSync(join(folder, 'sub'));
   expect(() => loadToken(join(folder, 'sub', 'missing', 'token'))).toThrow(refused('it cannot be created'));
 });

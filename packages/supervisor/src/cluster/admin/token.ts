@@ -65,6 +65,6 @@ export function loadToken(path: string): string {
 function readToken(path: string): string {
   const refuse = (why: string) => refusalOf(path, why);
   const token = readPrivately(path, refuse).trim();
-  if (token.length < 32) throw refuse('it holds no token; remove it, and the next start makes one');
+  if (token.length < 32) throw refuse('it holds no token; delete it, and the next start creates a new one');
   return token;
 }

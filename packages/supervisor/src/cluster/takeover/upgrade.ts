@@ -120,7 +120,7 @@ async function replaceAll(cluster: ClusterContext, enter: EnterStep): Promise<Re
     welcomeBalancers(cluster);
     return ownReason(`a new ${slot.name} does not start: ${why}`);
   }
-  enter('requests', 'the new balancers accept, and the old ones finish their requests');
+  enter('requests', 'the new balancers are accepting connections, and the old ones are finishing their requests');
   // The workers stay meanwhile, because --drain-time may give these requests less time than --stop-timeout.
   await until(cluster, () => !balancers.isReplacing && balancers.surplus.length === 0);
   welcomeBalancers(cluster);
@@ -144,7 +144,7 @@ async function replaceWorkers(cluster: ClusterContext, enter: EnterStep): Promis
   const old = cluster.workers.processes;
   cluster.workers.onCut = (node, text) => {
     if (cluster.upgrade?.step === 'workers')
-      warn(cluster, { text: `${node}: ${text}`, open: `${node} has cut requests (--drain-time)` });
+      warn(cluster, { text: `${node}: ${text}`, open: `${node} has aborted requests (--drain-time)` });
   };
   // The link may point to a release that a rollback has withdrawn.
   await withNewEnvironment(cluster, true, () => restartFrom(cluster, undefined, null, { needsTrial: true }));

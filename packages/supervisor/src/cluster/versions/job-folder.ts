@@ -42,6 +42,6 @@ export function refuseUnknownJobFolder(
       : file !== running || foldersOf(command, file).some((folder) => !known.includes(folder));
   if (isElsewhere)
     throw badCommand(
-      `the jobs would work in ${cwd ?? app.cwd}, which may not have the code of this version. Give --cwd with the folder in which the version and its jobs are to work`,
+      `the jobs would run in ${cwd ?? app.cwd}, which may not have the code of this version. Pass --cwd with the working directory for this version and its jobs`,
     );
 }

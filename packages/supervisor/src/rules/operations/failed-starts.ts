@@ -78,7 +78,7 @@ export function planOverdueStart(
 
 /** The reason while the worker still runs. */
 export function describeOverdue({ why, suggestsMigration, isAwaited, graceMs }: OverdueStart): string {
-  if (isAwaited) return `${why}. Limpet ends it, because visitors wait`;
+  if (isAwaited) return `${why}. Limpet is stopping it, because visitors are waiting`;
   return `${why}. Limpet has sent it SIGTERM, and waits ${graceMs / 1_000} s before it kills it${suggestsMigration ? ', because it may be migrating a database' : ''}`;
 }
 
@@ -86,6 +86,6 @@ export function describeOverdue({ why, suggestsMigration, isAwaited, graceMs }: 
 export function describeOverdueEnd({ why, suggestsMigration, graceMs, outcome }: OverdueStart): string {
   if (outcome === 'ready') return `${why}, but only later. Raise that option, and try again`;
   if (!suggestsMigration) return why;
-  const end = outcome === 'killed' ? `Limpet killed it ${graceMs / 1_000} s after SIGTERM` : 'It ended after SIGTERM';
+  const end = outcome === 'killed' ? `Limpet killed it ${graceMs / 1_000} s after SIGTERM` : 'It exited after SIGTERM';
   return `${why}. ${end}. If it was migrating a database, check that migration and its lock, and raise the option before you try again`;
 }

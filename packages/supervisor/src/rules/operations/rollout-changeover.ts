@@ -79,7 +79,7 @@ export function changeOver(step: OperationStep, rollout: ChangeoverRollout, stan
   desired.change({ rollout: { ...rollout, part: 1, sinceMs: step.facts.epochMs } });
   promote(step, from, to);
   publishPlacement(step);
-  reportVersion(step, `all users have changed over from ${rollout.from} to ${rollout.to}`);
+  reportVersion(step, `all users have switched from ${rollout.from} to ${rollout.to}`);
   stopSource(step, desired.versionNamed(rollout.from));
   return true;
 }

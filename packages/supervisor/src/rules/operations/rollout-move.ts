@@ -22,10 +22,10 @@ import type { OperationStep } from './state.ts';
 // version is watched. Its rollback is a move in the other direction.
 
 const stepsRemedy =
-  'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which turns the watch off, so that failed requests roll nothing back';
+  'While sessions move in steps, two versions serve at once. If the app cannot work that way, as when its pages call its own API, deploy with --over 0s, which also turns off error monitoring, so failed requests do not cause a rollback';
 
 const readyRemedy =
-  'Users change over as soon as the new nodes listen. If the app cannot serve by then, start Limpet with --ready-path <path>';
+  'Users switch as soon as the new nodes listen. If the app cannot serve by then, start Limpet with --ready-path <path>';
 
 /** What may have made a sound version fail requests. One that has served none must not be deployed without a watch. */
 function findRemedy({ facts, options }: OperationStep, version: AppVersion): string | undefined {

@@ -91,7 +91,7 @@ function applyDecision(step: OperationStep, rollout: StopFirstRollout, effect: S
       const overMs = rollout.isRollback ? 0 : rollout.overMs;
       beginRollout(step, { kind: 'move', from: from.name, to: to.name, overMs, sinceMs: null, part: 0 });
       setNodes(step, { versions: desired.versionsWith({ ...to, nodes: nextNodes(step, from.nodes.length) }) });
-      warn(step, `the cluster has several nodes by now, so ${to.name} starts while ${from.name} serves`);
+      warn(step, `the cluster now has several nodes, so ${to.name} starts while ${from.name} serves`);
       return;
     }
     case 'back': {
@@ -179,5 +179,5 @@ function startTarget(step: OperationStep, from: AppVersion, to: AppVersion): voi
   step.state.pins = settlePins(step.state.pins, desired.now.versions, from.versionSlot);
   publishPlacement(step);
   step.effects.push({ kind: 'welcome' });
-  reportVersion(step, `${from.name} has ended, and ${to.name} starts on ${target.nodes.join(' ')}`);
+  reportVersion(step, `${from.name} has stopped, and ${to.name} starts on ${target.nodes.join(' ')}`);
 }

@@ -24,6 +24,6 @@ export function endTrial({ state, effects }: OperationStep, owner: TrialOwner | 
 /** `subject` has failed, and `kept` serves on. `remedy`: how to go on without a trial. */
 export function explainFailedTrial(failure: Reason, subject: string, kept: string, remedy: string): Reason {
   const { text, open } = because(`${subject} does not start in a trial`, failure);
-  const rest = `. ${kept} was not stopped. If the fault is only in the trial, ${remedy}`;
+  const rest = `. ${kept} was not stopped. If the problem only occurs in the trial (a startup check), ${remedy}`;
   return { text: text + rest, open: open + rest };
 }
