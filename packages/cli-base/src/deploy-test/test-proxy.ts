@@ -39,14 +39,7 @@ export async function openTestProxy({ url, isSecure, sitePort }: TestTarget): Pr
     return isSecure ? asHttps(request) : request;
   };
   server.on('request', (request, response) => proxy.web(accept(request), response));
-  server.on('upgrade', (request, socket, head) => {
-    if (isWebSocket(request)) proxy.ws(accept(request), socket, head);
-    else {
-      // A Node without `shouldUpgradeCallback` has to read the request again, as an ordinary one.
-      socket.unshift(Buffer.concat([headWithoutUpgrade(request), head]));
-      server.emit('connection', socket);
-    }
-  });
+  server.on('upgrade', (request, socket, head) => proxy.ws(accept(request), socket, head));
   proxy.on('proxyReq', (sent, { headersDistinct }) => {
     // http-proxy takes every DELETE without a length for one without a body.
     if (headersDistinct['transfer-encoding'] === undefined) return;
@@ -82,12 +75,6 @@ export async function openTestProxy({ url, isSecure, sitePort }: TestTarget): Pr
 
 /** Java's client and `curl --http2` offer another upgrade with ordinary requests. */
 const isWebSocket = ({ headers }: IncomingMessage): boolean => headers.upgrade?.toLowerCase() === 'websocket';
-
-function headWithoutUpgrade({ method, url, headersDistinct }: IncomingMessage): Buffer {
-  const { upgrade: _, ...headers }: NodeJS.Dict<string[]> = { ...headersDistinct, connection: ['close'] };
-  const lines = Object.entries(headers).flatMap(([name, values = []]) => values.map((value) => `${name}: ${value}`));
-  return Buffer.from([`${method} ${url} HTTP/1.1`, ...lines, '', ''].join('\r\n'), 'latin1');
-}
 
 /** A guard against CSRF compares Origin and Referer with the protocol that the app sees, so they change together. */
 function asHttps(request: IncomingMessage): IncomingMessage {
