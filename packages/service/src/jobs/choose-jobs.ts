@@ -1,13 +1,14 @@
 import { usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
-import { parseJobLine } from '@limpet/config';
+import { type JobGuess, matchJobs, parseJobLine } from '@limpet/config';
 
 const nameOf = (line: string): string | null => parseJobLine(line).name;
 
-function haveSameWork(one: string, other: string): boolean {
-  const [a, b] = [parseJobLine(one), parseJobLine(other)];
-  return a.schedule === b.schedule && a.command === b.command;
-}
+const isSameWork: JobGuess = (old, line) => old.schedule === line.schedule && old.command === line.command;
+const haveSameWork = (one: string, other: string): boolean => isSameWork(parseJobLine(one), parseJobLine(other));
+
+/** A line may add a name to a job, or leave the name out. A second name for the same command is a second job. */
+const isRepeated: JobGuess = (old, line) => [old.name, line.name].includes(null) && isSameWork(old, line);
 
 /** The lines as `limpet status` names them after a start. */
 export function withJobNames(lines: readonly string[]): readonly string[] {
@@ -40,24 +41,15 @@ export function chooseJobs(flags: ReadonlyMap<string, readonly string[]>, former
   if (given.includes('')) throw usageError('--job needs a command. To remove a job, use --drop-job');
   const dropped = trim(flags.get('--drop-job')).map((text) => findDropped(before, text));
   const kept = before.filter((line) => !dropped.includes(line));
-  /** The given line for each kept one that it means. A second name for the same command is a second job. */
-  const matches = new Map<string, string>();
-  let added = given;
-  for (const isMeant of [
-    (old: string, line: string): boolean => old === line || (nameOf(line) !== null && nameOf(line) === nameOf(old)),
-    (old: string, line: string): boolean => [nameOf(old), nameOf(line)].includes(null) && haveSameWork(old, line),
-  ])
-    added = added.filter((line) => {
-      const old = kept.find((one) => !matches.has(one) && isMeant(one, line));
-      if (old !== undefined) matches.set(old, nameOf(line) === null ? old : line);
-      return old === undefined;
-    });
+  const { matches, added } = matchJobs(kept, String, given, [isRepeated]);
   const doubtful = added.find((line) => nameOf(line) === null);
   if (doubtful !== undefined && matches.size < kept.length)
     throw usageError(
       `${formatCommand(['--job', doubtful])} may be a new job or an edit, because the service has ${formatCommand(withJobNames(before))}. Give it a name, as in ${formatCommand(['--job', `task: ${doubtful}`])}, and remove what it replaces with --drop-job`,
     );
-  return [...kept.map((line) => matches.get(line) ?? line), ...added];
+  // A job keeps its name.
+  const edit = (old: string, line = old): string => (nameOf(line) === null ? old : line);
+  return [...kept.map((old) => edit(old, matches.get(old))), ...added];
 }
 
 /** The `former` lines that none of `lines` repeats, or replaces by its name. */
