@@ -142,7 +142,9 @@ describe('the second site', () => {
     expect(await host.refusal(installWiki)).toContain('you have limited who can reach shop.socket');
     await host.run(`rm ${filter}\nsystemctl daemon-reload`);
     await host.run('rm limpet.config.yaml\nnpm install ../3.0.0.tgz');
-    expect(await host.refusal(installWiki)).toContain('its Limpet is too old. Install this version in /srv/shop');
+    expect(await host.refusal(installWiki)).toContain(
+      'its Limpet is too old for the front: install this version in /srv/shop',
+    );
     // As on a site that takes pushes, the machine's command stays on the former release.
     const pointCommand = (from: string, to: string): Promise<string> =>
       host.run(

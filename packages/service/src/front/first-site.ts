@@ -17,11 +17,9 @@ import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../service-fil
 import { Units } from '../units.ts';
 import { checkTakeover, runAsService } from '../upgrade/upgrade-steps.ts';
 import { removeFront, startFront, syncFront, writeFront } from './haproxy.ts';
-import { findInnerPorts, innerPortsOf, readSites } from './sites.ts';
+import { assertKnowsFront, findInnerPorts, innerPortsOf, readSites } from './sites.ts';
 
 /* The second site's install moves the first one behind the front. That changes its ports, and nothing else about it. */
-
-const frontSinceMajor = 4;
 
 /** The record that the site will have. Throws LIMPET_SERVICE, with the step to take, if it cannot move now. Changes nothing. */
 export async function planMove(site: InstalledService, reserved: readonly number[]): Promise<InstalledService> {
@@ -60,10 +58,8 @@ function checkMove(site: InstalledService): number {
   const { settings } = parseResult(checked.output);
   if (settings === undefined)
     throw serviceError(`its settings have a problem, which limpet check --service ${name} shows`);
-  if (settings.behindFront === undefined)
-    throw serviceError(
-      `its Limpet is too old. Install this version in ${folder}${hasReleases ? ' and in its repository, and push that' : ''}`,
-    );
+  const remedy = `install this version in ${folder}${hasReleases ? ' and in its repository, and push that' : ''}`;
+  assertKnowsFront(runAsService(site, ['--version']).output, 'its Limpet', remedy);
   checkLauncher();
   if (settings.proxyProtocol === 'on')
     throw serviceError(
@@ -76,10 +72,9 @@ function checkMove(site: InstalledService): number {
 /** A `limpet` command that does not know the front would take it for another program, and leave it behind at an uninstall. */
 function checkLauncher(): void {
   const owner = readServices().find(({ launcher }) => launcher === readLauncher());
-  if (owner !== undefined && Number.parseInt(runProgram([launcherFile, '--version']), 10) < frontSinceMajor)
-    throw serviceError(
-      `the command ${launcherFile} is too old. Install this version in ${owner.folder}, and run npx limpet service install there`,
-    );
+  if (owner === undefined) return;
+  const remedy = `install this version in ${owner.folder}, and run npx limpet service install there`;
+  assertKnowsFront(runProgram([launcherFile, '--version']), `the command ${launcherFile}`, remedy);
 }
 
 /** Restarts the site on its inner ports, and starts the front. Otherwise it takes that back, and throws LIMPET_SERVICE. */

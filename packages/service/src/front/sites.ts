@@ -1,4 +1,4 @@
-import { httpsPort } from '@limpet/core';
+import { httpsPort, isSupported } from '@limpet/core';
 import { domainsOf, type InnerPorts, publicName } from '../https/domains.ts';
 import {
   type InstalledService,
@@ -13,6 +13,11 @@ import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
 import type { FrontedSite } from './front-files.ts';
 
 /* A site is a service with `--domain`. What root's records say about the sites. */
+
+/** Throws LIMPET_SERVICE unless a Limpet that prints this `--version` knows the front. */
+export function assertKnowsFront(version: string, name: string, remedy: string): void {
+  if (!isSupported(version)) throw serviceError(`${name} is too old for the front: ${remedy}`);
+}
 
 /**
  * Only root can open a port below 1024, so no app can stand in for a stopped site. `fetch` refuses none of these, and an app calls itself

@@ -4,6 +4,7 @@ import { release } from '@limpet/core';
 import { may } from '../access.ts';
 import { versionOf } from '../copies/global-install.ts';
 import { usesMachineLimpet } from '../copies/limpet-copy.ts';
+import { assertKnowsFront } from '../front/sites.ts';
 import { isCertbotFile } from '../https/certbot-advice.ts';
 import { startArguments } from '../installed-services.ts';
 import { type Account, asUser, serviceError, type tryProgram, tryProgramAs } from '../machine.ts';
@@ -48,11 +49,7 @@ export function assertCanRun(plan: ServicePlan, account: Account): void {
     : 'install this version of Limpet in the app';
   if (!runLimpet(plan, account, ['service', '--help']).isOk)
     throw serviceError(`${command} is too old for these units, or damaged: ${remedy}`);
-  if (
-    plan.front !== undefined &&
-    !runLimpet(plan, account, ['start', '--help', 'all']).output.includes('--behind-front')
-  )
-    throw serviceError(`${command} is too old to serve behind the front: ${remedy}`);
+  if (plan.front !== undefined) assertKnowsFront(runLimpet(plan, account, ['--version']).output, command, remedy);
 }
 
 /** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
