@@ -32,13 +32,13 @@ export const hasIpv6 = (): boolean => existsSync('/proc/net/if_inet6');
 export const isRoot = (): boolean => process.getuid?.() === 0;
 
 /** Throws LIMPET_SERVICE unless this process can change the machine's services. */
-export function assertSystemd(remedy = 'use sudo'): void {
+export function assertSystemd(): void {
   // The test of sd_booted(3).
   if (!existsSync('/run/systemd/system'))
     throw serviceError(
       'this machine does not run systemd: have its service manager or container run limpet start, or see the units with --print',
     );
-  if (!isRoot()) throw serviceError(`only root can change services: ${remedy}, or see the files with --print`);
+  if (!isRoot()) throw serviceError('only root can change services: use sudo, or see the files with --print');
 }
 
 /** The user as whom `asUser` works now. */

@@ -10,10 +10,9 @@ import { listHttpRenewals } from '@limpet/service/https/certbot-files';
 import { namesOf } from '@limpet/service/https/domains';
 import { installService } from '@limpet/service/install/install-service';
 import { uninstallService } from '@limpet/service/install/uninstall-service';
-import { type InstalledService, readServices, repositoryOf, userOf } from '@limpet/service/installed-services';
+import { readServices, repositoryOf } from '@limpet/service/installed-services';
 import { describeJobs } from '@limpet/service/jobs/choose-jobs';
-import { launcherFile } from '@limpet/service/launcher';
-import { type Account, assertSystemd, findAccount, isRoot, serviceError } from '@limpet/service/machine';
+import { type Account, assertSystemd, serviceError } from '@limpet/service/machine';
 import { describeOwnFiles } from '@limpet/service/own-files';
 import { findInstalled } from '@limpet/service/plan/choose-place';
 import { describeDropped } from '@limpet/service/plan/drop-flags';
@@ -150,15 +149,8 @@ async function install(call: Invocation): Promise<void> {
   for (const line of await findUpgradeWarnings(plan.runDir, advise, account)) screen.out(line);
 }
 
-/** The launcher that 0.2.0 has written may have turned root into the service's user. */
 function beginChange({ screen }: Invocation): void {
-  const isDropped = (one: InstalledService): boolean =>
-    one.launcher.includes('exec runuser') && findAccount(userOf(one))?.uid === process.getuid?.();
-  const dropped = isRoot() ? undefined : readServices().find(isDropped);
-  assertSystemd(
-    dropped &&
-      `${launcherFile} runs as the user ${dropped.name}, so replace it by running npx limpet service install in ${dropped.folder}`,
-  );
+  assertSystemd();
   lockServices(screen.out);
 }
 
