@@ -36,6 +36,9 @@ export interface EndOptions {
 /** The variable by which the descendants of a command are known after they have left its group, as daemons do. */
 export const groupMarkName = 'LIMPET_PROCESS_GROUP';
 
+/** A value of `groupMarkName`. For a program that runs without that variable, it is a test that recognises its descendants. */
+type Mark = string | ((pid: number) => boolean);
+
 const pollMs = 10;
 /** The time to save for a process that gets its signal only when the limit is over. */
 const lateMs = 1_000;
@@ -57,7 +60,7 @@ const teePattern = /^(?:\S*\/)?tee(?: |$)/;
  */
 export class ProcessGroup {
   readonly #id: number | null;
-  readonly #mark: string | undefined;
+  readonly #mark: Mark | undefined;
   readonly #otherMarks: readonly string[];
   /** Processes that were no members at the last look. Only a look that must miss none reads them again. */
   #outsiders: ReadonlySet<number> = new Set();
@@ -72,10 +75,10 @@ export class ProcessGroup {
   #cpuMs = 0;
 
   /**
-   * `id`: the pid of its leader, or null to go by the mark alone. `mark`: a value of `groupMarkName`. The mark `a` includes `a/1` and
-   * `a/2`, unless they are among `otherMarks`.
+   * `id`: the pid of its leader, or null to go by the mark alone. The mark `a` includes `a/1` and `a/2`,
+   * unless they are among `otherMarks`.
    */
-  constructor(id: number | null, mark?: string, otherMarks: readonly string[] = []) {
+  constructor(id: number | null, mark?: Mark, otherMarks: readonly string[] = []) {
     // To `kill`, the groups 0 and 1 mean this process's group and all processes.
     if (id !== null && !(Number.isInteger(id) && id > 1))
       throw new Error(`broken invariant: ${id} is no process group`);
@@ -194,7 +197,7 @@ export class ProcessGroup {
   }
 
   #hasMark(scan: ProcessScan, pid: number): boolean {
-    if (this.#mark === undefined) return false;
+    if (typeof this.#mark !== 'string') return this.#mark?.(pid) ?? false;
     const mark = scan.variableOf(pid, groupMarkName);
     return mark !== undefined && `${mark}/`.startsWith(`${this.#mark}/`) && !this.#otherMarks.includes(mark);
   }
