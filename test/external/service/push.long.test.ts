@@ -321,7 +321,7 @@ describe('an app in a clone on another file system than /var', () => {
   });
 });
 
-describe('a service of 3.0.0 whose pushes get a test', () => {
+describe('a service of 4.0.0 whose pushes get a test', () => {
   const app = appAt(host, '/srv/tested', 8140);
   const [state, url] = ['/var/lib/tested', 'http://127.0.0.1:8140/'];
   const ownersTest = 'echo "as $(id -un) in $PWD" && curl -fsS $BASE_URL/checkout && sh more.sh';
@@ -336,7 +336,7 @@ describe('a service of 3.0.0 whose pushes get a test', () => {
   const current = (): Promise<string> => host.run(`readlink ${state}/current`);
 
   test('goes back with the new command, and takes a test after a push has upgraded it', async () => {
-    await app.create('/srv/3.0.0.tgz');
+    await app.create('/srv/4.0.0.tgz');
     await app.run(`${app.install} --git --nodes 2`);
     await push('first');
     await app.run(upgrade);

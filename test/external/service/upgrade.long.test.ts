@@ -9,10 +9,10 @@ import { launchChromium } from './chromium.ts';
 import { TestHost } from './host.ts';
 import { olderNodeOf, queuePackages, runOnMachine, setupMs, tarballName, version } from './prepare.ts';
 
-/* `limpet upgrade`. The services begin with 3.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
+/* `limpet upgrade`. The services begin with 4.0.0, the oldest release whose processes it takes over. The tests of a service go on from each other. */
 
 const host = new TestHost();
-const former = '/srv/3.0.0.tgz';
+const former = '/srv/4.0.0.tgz';
 const installNew = `npm install /srv/shop/${tarballName}`;
 const ownNode = process.versions.node;
 
@@ -81,7 +81,7 @@ describe('a site with --domain', () => {
 
     try {
       expect(await upgrade('chat')).toContain(
-        `from Limpet 3.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
+        `from Limpet 4.0.0 on Node ${ownNode} to Limpet ${version} on Node ${ownNode}`,
       );
       await upgrade('chat');
     } finally {
@@ -121,13 +121,11 @@ describe('a service of 1.0.0 with --domain, and without --nodes', () => {
     expect(await visit()).toBe('visit 1');
   });
 
-  test('keeps its nodes and its sessions through 2.0.0 and 3.0.0, and is told first that its next start has neither', async () => {
-    await wiki.run('npm install /srv/2.0.0.tgz');
-    await upgrade('wiki');
-    await wiki.run(installNew);
-    expect((await wiki.refusal('limpet upgrade')).replace(/\s+/g, ' ')).toMatch(
-      /Limpet 2\.0\.0\. Run: systemctl restart wiki/,
-    );
+  test('keeps its nodes and its sessions through each release, and is told first that its next start has neither', async () => {
+    for (const release of ['2.0.0', '3.0.0']) {
+      await wiki.run(`npm install /srv/${release}.tgz`);
+      await upgrade('wiki');
+    }
     await wiki.run(`npm install ${former}`);
     await upgrade('wiki');
     await wiki.run(installNew);
@@ -161,7 +159,7 @@ describe('a service with pushes and one balancer', () => {
     expect(await orders.get('/')).toBe('visit 1');
     const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
     expect(await orders.push(`${newLimpet}\n${say('second')}`)).toContain('serves all users');
-    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+3\.0\.0.*limpet\s+upgrade/s);
+    expect(await orders.run('limpet status')).toMatch(/still\s+runs\s+Limpet\s+4\.0\.0.*limpet\s+upgrade/s);
     await orders.run(installNew);
     await underLoad(() => orders.run('npx limpet service install'));
     await underLoad(() => upgrade('orders'));
@@ -193,64 +191,56 @@ describe('a service with pushes and one balancer', () => {
   });
 });
 
-describe('a service of 3.0.0 on an older Node', () => {
-  const needsNode = /needs Node 26 or later, and this is 2[24]\.\S+ Install Node 26/;
-
-  /** Puts that Node in the place of the host's until the test ends, and returns its version. */
-  async function installOlderNode(major: number): Promise<string> {
-    const folder = `/opt/node-${major}`;
-    await runOnMachine('cp -aT "$1" "$2"', '/', await olderNodeOf(major), host.pathOf(folder));
-    // npm reads its settings beside the Node that runs it.
-    await host.run(`ln -sf ${folder}/bin/node /srv/node-${major}\ninstall -D /usr/etc/npmrc ${folder}/etc/npmrc`);
-    onTestFinished(async () => void (await installNode('/srv/own-node')));
-    await installNode(`/srv/node-${major}`);
-    return await host.run('node -p process.versions.node');
-  }
-
-  test('refuses a push of this Limpet on Node 24, and takes it after an upgrade to Node 26', async () => {
-    const books = appAt(host, '/srv/books', 8180);
-    const olderNode = await installOlderNode(24);
-    await books.create('/srv/3.0.0.tgz');
-    await books.run(`${books.install.replace('--nodes 1', '--nodes 2')} --git`);
-    expect(await books.get('/')).toBe('visit 1');
-    const newLimpet = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm install --package-lock-only`;
-    const refused = await books.push(newLimpet).catch(String);
-    expect(refused).toMatch(needsNode);
-    expect(refused).toContain('Nothing was deployed');
-    await host.run('systemctl restart books');
-    expect(await books.get('/')).toBe('visit 2');
-
-    await installNode('/srv/own-node');
-    await host.underLoad('http://127.0.0.1:8180/', async () => {
-      expect(await upgrade('books')).toContain(`on Node ${olderNode} to Limpet 3.0.0 on Node ${ownNode}`);
-      expect(await books.push('true')).toContain('serves all users');
-      expect(await upgrade('books')).toContain(`Limpet ${version} on Node ${ownNode}`);
-    });
-    expect(await books.get('/')).toBe('visit 3');
-    await books.run('limpet service uninstall');
-  });
-
-  test.each([
-    ['an upgrade', 24, 'maps', 8190],
-    ['a restart', 22, 'menus', 8200],
-  ])('changes Limpet and Node at once in %s from Node %i, and not Limpet alone', async (step, major, name, port) => {
-    const app = appAt(host, `/srv/${name}`, port);
-    await installOlderNode(major);
+describe('a service of 3.0.0', () => {
+  const [books, maps] = [appAt(host, '/srv/books', 8180), appAt(host, '/srv/maps', 8190)];
+  const installOld = async (app: typeof books): Promise<void> => {
     await app.create('/srv/3.0.0.tgz');
     await app.run(app.install.replace('--nodes 1', '--nodes 2'));
     expect(await app.get('/')).toBe('visit 1');
-    const pids = await pidsOf(name);
-    await app.run(installNew);
-    for (const command of ['limpet upgrade', 'npx limpet service install'])
-      expect(await app.run(`! ${command} 2>&1`)).toMatch(needsNode);
-    expect([await pidsOf(name), await app.get('/')]).toEqual([pids, 'visit 2']);
+  };
 
-    await installNode('/srv/own-node');
-    if (step === 'a restart') await host.run(`systemctl restart ${name}`);
-    else await host.underLoad(`http://127.0.0.1:${port}/`, () => upgrade(name));
-    for (const pid of await pidsOf(name)) await host.run(`cmp /proc/${pid}/exe /srv/own-node`);
+  /** Also expects that every process has stayed, and that the restart keeps the session. */
+  async function expectRefusalAndRestart(app: typeof books, name: string): Promise<void> {
+    const pids = await pidsOf(name);
+    expect((await app.refusal('limpet upgrade')).replace(/\s+/g, ' ')).toContain(
+      `cannot work with the processes of Limpet 3.0.0. Run: systemctl restart ${name} Nothing was changed`,
+    );
+    expect([await pidsOf(name), await app.get('/')]).toEqual([pids, 'visit 2']);
+    await host.run(`systemctl restart ${name}`);
     expect(await app.get('/')).toBe('visit 3');
+    expect(await app.run('limpet status')).not.toContain('warning');
     await app.run('limpet service uninstall');
+  }
+
+  test('is told to install Node 26, and then to restart', async () => {
+    const folder = '/opt/node-24';
+    await runOnMachine('cp -aT "$1" "$2"', '/', await olderNodeOf(24), host.pathOf(folder));
+    // npm reads its settings beside the Node that runs it.
+    await host.run(`ln -sf ${folder}/bin/node /srv/node-24\ninstall -D /usr/etc/npmrc ${folder}/etc/npmrc`);
+    try {
+      await installNode('/srv/node-24');
+      await installOld(books);
+      await books.run(installNew);
+      for (const command of ['limpet upgrade', 'npx limpet service install'])
+        expect(await books.run(`! ${command} 2>&1`)).toMatch(
+          /needs Node 26 or later, and this is 24\.\S+ Install Node 26/,
+        );
+    } finally {
+      await installNode('/srv/own-node');
+    }
+    await expectRefusalAndRestart(books, 'books');
+  });
+
+  test('is told to restart if an unfinished upgrade to 4.0.0 has left its workers', async () => {
+    await installOld(maps);
+    await maps.run(`npm install ${former}\ncp app.mjs /srv/maps.mjs\necho 'throw new Error("broken")' >app.mjs`);
+    expect(await maps.refusal('limpet upgrade')).toContain('broken');
+    await maps.run(`cp /srv/maps.mjs app.mjs\n${installNew}`);
+    // The node that has failed starts again meanwhile.
+    await host.until(
+      `cd /srv/maps && [ $(limpet status --json | node -p 'JSON.parse(fs.readFileSync(0)).ring.length') = 2 ]`,
+    );
+    await expectRefusalAndRestart(maps, 'maps');
   });
 });
 
@@ -404,7 +394,7 @@ describe('an upgrade that cannot go on', () => {
     const setContract = (from: number, to: number) =>
       host.run(`sed -i 's/"contract":${from}/"contract":${to}/' /var/lib/blog/limpet/cluster.json`);
     await setContract(3, 2);
-    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 3\.0\.0\. Run: systemctl restart blog/);
+    expect(await refusal()).toMatch(/cannot work with the processes of Limpet 4\.0\.0\. Run: systemctl restart blog/);
     await setContract(2, 3);
 
     host.write('/srv/blog/limpet.config.json', '{ "drainTime": "soon" }');
@@ -423,7 +413,7 @@ describe('an upgrade that cannot go on', () => {
       await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
       expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
       expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
-        /has stopped.*still runs Limpet 3\.0\.0/s,
+        /has stopped.*still runs Limpet 4\.0\.0/s,
       );
 
       await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);

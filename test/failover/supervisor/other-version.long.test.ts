@@ -9,12 +9,12 @@ import { createUsers, startLoad } from '../../support/load/load.ts';
 import { killSupervisor, startAgain } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-/** An argument for node: limpet takes itself for version 3.0.0-1 with contract 0, and otherwise for 3.0.0-0. */
+/** An argument for node: limpet takes itself for version 4.0.0-1 with contract 0, and otherwise for 4.0.0-0. */
 const asOlder = (contract: number): string =>
   `--import=${new URL(`../../fixtures/as-older-limpet.mjs?contract=${contract}`, import.meta.url).href}`;
-const names = new RegExp(`limpet 3.0.0-1 runs in .*, and this is ${release.version}, .*limpet stop\``);
+const names = new RegExp(`limpet 4.0.0-1 runs in .*, and this is ${release.version}, .*limpet stop\``);
 
-/** A cluster of limpet 3.0.0-1, with the session of somebody who has counted to 1. */
+/** A cluster of limpet 4.0.0-1, with the session of somebody who has counted to 1. */
 async function startOlder(): Promise<{ readonly older: SpawnedCluster; readonly id: string }> {
   const older = await startCluster({ nodes: 2, env: { NODE_OPTIONS: asOlder(0) } });
   const client = new Client(older.url);
@@ -51,7 +51,7 @@ test('commands and starts name a running older version and change nothing, and a
 test('a start names the orphans of an older version and leaves them, and a stop ends them and keeps their sessions', async () => {
   const { older, id } = await startOlder();
   await killSupervisor(older);
-  const left = 'limpet start` of version 3.0.0-1 takes them over';
+  const left = 'limpet start` of version 4.0.0-1 takes them over';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 1, output: expect.stringContaining(left) });
   const pids = older.pids();
   // The processes themselves say which version started them.
@@ -71,13 +71,13 @@ test('processes of an incompatible version that was installed under a running cl
   });
   expect(await cluster.ended(60_000)).toBe(1);
   expect(cluster.output()).toContain(
-    `limpet ${release.version} was installed under a running cluster of limpet 3.0.0-1`,
+    `limpet ${release.version} was installed under a running cluster of limpet 4.0.0-1`,
   );
 });
 
 test('replaces the processes of an older version with the same contract one by one under load, and fails no request', async () => {
   const older = await startCluster({ nodes: 3, env: { NODE_OPTIONS: asOlder(release.contract) } });
-  const behind = 'warning: the cluster runs Limpet 3.0.0-0, and this command runs Limpet';
+  const behind = 'warning: the cluster runs Limpet 4.0.0-0, and this command runs Limpet';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 0, output: expect.stringContaining(behind) });
   expect((await limpetIn(older, 'status', '--json')).output).not.toContain(behind);
   const load = startLoad(await createUsers(older.url, 10));

@@ -91,8 +91,8 @@ test("uses the app's installation, and says when its version differs", () => {
   const own = ownInstallation();
   manifest(own.version, own.contract);
   expect(chooseInstallation(app, own)).toMatchObject({ preload, notice: null });
-  manifest('3.99.0', own.contract);
-  expect(chooseInstallation(app, own).notice).toContain(`the app's own limpet 3.99.0`);
+  manifest('4.99.0', own.contract);
+  expect(chooseInstallation(app, own).notice).toContain(`the app's own limpet 4.99.0`);
   manifest('0.0.9', 99);
   expect(() => chooseInstallation(app, own)).toThrow(join(folder, 'node_modules/limpet'));
   expect(() => chooseInstallation(app, own)).toThrow(own.folder);
@@ -111,6 +111,7 @@ test("uses the command's own preload for a traced copy, and for an earlier contr
   expect(() => choose('2.0.0', 3)).toThrow('(version 2.0.0)');
   write('node_modules/limpet/preload.js');
   expect(choose(own.version, 2)).toEqual({ preload: null, notice: null });
+  expect(choose('3.0.0', 3)).toEqual({ preload: null, notice: null });
   expect(() => choose('2.0.0', 3)).toThrow('(version 2.0.0)');
   expect(() => choose(own.version, 4)).toThrow(`(version ${own.version}, internal protocol 4)`);
 });

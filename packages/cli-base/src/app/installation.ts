@@ -23,9 +23,9 @@ export interface ChosenInstallation {
 
 export const ownInstallation = (): Installation => readCopy(packageFiles.manifest);
 
-/** Whether the `session()` and the adapters that the app imports from its copy work inside this command's workers. */
+/** Whether the `session()` and the adapters that the app imports from its copy work inside this command's workers, as those of 3.0.0 do. */
 const canRunInOwnWorkers = (app: Installation, own: Installation): boolean =>
-  isSupported(app.version) && app.contract !== null && app.contract <= (own.contract ?? 0);
+  Number.parseInt(app.version, 10) >= 3 && app.contract !== null && app.contract <= (own.contract ?? 0);
 
 /** Whether the workers of the app's copy can talk to this command's supervisor. */
 const canProvideWorkers = (app: Installation, own: Installation): boolean =>
@@ -61,9 +61,8 @@ function findCopy(appFile: string): Installation | null {
   try {
     return readCopy(require.resolve('limpet/package.json'));
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'MODULE_NOT_FOUND') return null;
     // A package named limpet that does not export its package.json is an unrelated package.
-    if (error instanceof Error && 'code' in error && error.code === 'ERR_PACKAGE_PATH_NOT_EXPORTED') return null;
+    if (['MODULE_NOT_FOUND', 'ERR_PACKAGE_PATH_NOT_EXPORTED'].includes(Object(error).code)) return null;
     throw error;
   }
 }

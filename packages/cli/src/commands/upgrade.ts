@@ -12,7 +12,7 @@ import {
 import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { printableLines } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
-import { LimpetError } from '@limpet/core';
+import { isSupported, LimpetError, release } from '@limpet/core';
 import { readServices, repositoryOf, type Service } from '@limpet/service/installed-services';
 import { serviceError } from '@limpet/service/machine';
 import { isPushing } from '@limpet/service/push/push-lock';
@@ -55,15 +55,20 @@ export const upgrade = clientCommand({
 
 /** Whether this Limpet and this Node can take the cluster over now, or with `isRestart` start it anew. Changes nothing. */
 async function check(call: Invocation, service: Service, isRestart: boolean): Promise<ExitCode> {
-  const { findUnfinished, inheritOptions, runDirectoryAt } = await import('@limpet/supervisor');
+  const { findRunningVersions, findUnfinished, inheritOptions, runDirectoryAt } = await import('@limpet/supervisor');
   const run = runDirectoryAt(service.runDir);
-  const status = await (await connect(call))('status', null).catch((error: unknown) => {
-    if (!(error instanceof LimpetError) || error.code !== 'LIMPET_OTHER_VERSION') throw error;
-    const { own, running } = error.detail;
-    throw serviceError(
-      `Limpet ${own} cannot work with the processes of Limpet ${running}. Run: ${formatUpgradeByRestart(service)}`,
+  const refusalOf = (running: unknown): Error =>
+    serviceError(
+      `Limpet ${release.version} cannot work with the processes of Limpet ${running}. Run: ${formatUpgradeByRestart(service)}`,
     );
+  const status = await (await connect(call))('status', null).catch((error: unknown) => {
+    throw error instanceof LimpetError && error.code === 'LIMPET_OTHER_VERSION'
+      ? refusalOf(error.detail.running)
+      : error;
   });
+  // An unfinished upgrade leaves processes that are older than their supervisor.
+  const unsupported = findRunningVersions(service.runDir).find(({ limpet }) => !isSupported(limpet));
+  if (unsupported !== undefined && !isRestart) throw refusalOf(unsupported.limpet);
   const unfinished =
     findUnfinished(status, existsSync(run.testCluster)) ??
     ((await isPushing(repositoryOf(service.name)))

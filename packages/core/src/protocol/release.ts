@@ -13,8 +13,8 @@ export interface Release {
 /** All packages must have this version; a test checks it. */
 export const release: Release = { version: '5.0.0', contract: 3 };
 
-/** Releases before 3.0.0 state the same contract, but their processes, and an app's copies of them, need code that this one lacks. */
-export const isSupported = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 3;
+/** Whether this release can take over the processes of that version. Releases before 4.0.0 state the same contract, and are refused. */
+export const isSupported = (version: unknown): boolean => Number.parseInt(String(version), 10) >= 4;
 
 /** The other release's version if it is incompatible with this one, otherwise null. `written`: its unvalidated `release`. */
 export function findOtherRelease(written: unknown): string | null {
