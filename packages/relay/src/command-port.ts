@@ -1,8 +1,7 @@
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import { platform } from '@limpet/system';
+import { accepts, platform } from '@limpet/system';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
 import { isAccepted, type Listener, readListeners, readOpenFiles } from './listeners.ts';
 
@@ -15,20 +14,6 @@ const explainEveryMs = 3_000;
 
 const openWarning =
   "the command's own port is open beyond loopback, so other machines can bypass Limpet, and forge X-Forwarded-For. Have the command listen on 127.0.0.1";
-
-export async function findFreePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
-}
-
-const accepts = (host: string, port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const socket = connect({ host, port }, () => resolve(socket.destroy().destroyed));
-    socket.on('error', () => resolve(false));
-  });
 
 /** The port on which the command is to listen. Requests go there only while it is the command's. */
 export class CommandPort {
@@ -71,7 +56,7 @@ export class CommandPort {
     do await Promise.race([closed, sleep(acceptPollMs)]);
     while (!socket.destroyed && !isAccepted(this.number, socket.localPort ?? 0));
     // A port that closes resets the connections that wait, and so do some servers at each close.
-    return socket.destroy().errored === null || accepts(host, this.number);
+    return socket.destroy().errored === null || accepts({ host, port: this.number });
   }
 
   async #poll(): Promise<void> {
@@ -88,7 +73,7 @@ export class CommandPort {
   }
 
   async #findAccepting(): Promise<readonly string[]> {
-    const results = await Promise.all(loopbacks.map((host) => accepts(host, this.number)));
+    const results = await Promise.all(loopbacks.map((host) => accepts({ host, port: this.number })));
     return loopbacks.filter((_, at) => results[at]);
   }
 

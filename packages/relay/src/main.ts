@@ -2,12 +2,14 @@
  * The worker of a node with `--as-is`. To the rest of Limpet it is an ordinary app. It runs the command with a port of its own, listens once
  * the command does, passes requests and WebSockets on, and ends when the command ends. Its one argument is the command.
  */
+
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { LimpetError } from '@limpet/core';
+import { findFreePort } from '@limpet/system';
 import { startRelayWorker } from '@limpet/worker/relay-worker';
 import { RunningCommand } from './command.ts';
-import { CommandPort, findFreePort } from './command-port.ts';
+import { CommandPort } from './command-port.ts';
 import { Relay } from './relay.ts';
 
 // First, because the worker takes over every `listen` of its process.

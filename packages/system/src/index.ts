@@ -11,6 +11,7 @@ export { spareUnsentResponses } from './idle-connections.ts';
 export { afterInput, InputTimeout } from './input-timeout.ts';
 export { every, Pace, processPace, quietTurnMs } from './pace.ts';
 export { platform } from './platform.ts';
+export { accepts, findFreePort, tryConnect } from './ports.ts';
 export {
   allPids,
   isDead,

@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
+import { accepts, findFreePort } from '@limpet/system';
 import { waitUntil } from '../closed-loop.ts';
 
 /** A store or proxy process. Its temporary folder is removed when it stops. */
@@ -30,7 +30,7 @@ export async function startServer(
   argumentsOf: (port: number, folder: string) => readonly string[],
 ): Promise<AuxiliaryServer> {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-compare-'));
-  const port = await freePort();
+  const port = await findFreePort();
   // Ctrl-C must reach only the comparison, which then stops the server.
   const child = spawn(program, argumentsOf(port, folder), { cwd: folder, stdio: 'ignore', detached: true });
   const stop = async (): Promise<void> => {
@@ -38,7 +38,7 @@ export async function startServer(
     rmSync(folder, { recursive: true, force: true });
   };
   const hasEnded = (): boolean => child.exitCode !== null;
-  if ((await waitUntil(() => hasEnded() || listens(port), listensMs)) && !hasEnded())
+  if ((await waitUntil(() => hasEnded() || accepts({ host: '127.0.0.1', port }), listensMs)) && !hasEnded())
     return { port, pid: child.pid ?? 0, folder, stop };
   await stop();
   throw new LimpetError('LIMPET_DRILL', { why: `${program} does not listen on port ${port}` });
@@ -50,25 +50,6 @@ export async function stopProcess(child: ChildProcess, signal: NodeJS.Signals): 
   const ended = once(child, 'exit');
   child.kill(signal);
   await ended;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  server.close();
-  await once(server, 'close');
-  return typeof address === 'object' && address !== null ? address.port : 0;
-}
-
-async function listens(port: number): Promise<boolean> {
-  const socket = connect(port, '127.0.0.1');
-  const isThere = await once(socket, 'connect').then(
-    () => true,
-    () => false,
-  );
-  socket.destroy();
-  return isThere;
 }
 
 /** The Unix socket of a Redis from `startRedis`. */

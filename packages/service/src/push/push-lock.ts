@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { accepts } from '@limpet/system';
 
 /** In the working directory, because the path of a socket must be short. A socket is free again when its process has been killed. */
 const lockFile = 'limpet-push.sock';
@@ -26,15 +27,7 @@ export async function lockPushes(onWait: () => void): Promise<() => void> {
 }
 
 /** Whether a push, or a rollback to the previous release, holds the lock of this repository. */
-export async function isPushing(repository: string): Promise<boolean> {
-  const socket = connect(join(repository, lockFile));
-  return await once(socket, 'connect')
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
-}
+export const isPushing = (repository: string): Promise<boolean> => accepts({ path: join(repository, lockFile) });
 
 export const endSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 

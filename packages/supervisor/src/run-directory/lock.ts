@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, existsSync, openSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import { isAlive, isSupervised, platform, startTimeOf } from '@limpet/system';
+import { isAlive, isSupervised, platform, startTimeOf, tryConnect } from '@limpet/system';
 import { namesIn, readText } from '../base/files.ts';
 import { findOrphans } from './find-orphans.ts';
 import { type RunDirectory, readClusterFile, socketPathBytesMax } from './run-directory.ts';
@@ -111,15 +111,8 @@ function listenOn(path: string): Promise<Lock | null> {
 }
 
 /** A stopped process counts: the kernel accepts for it until its queue is full (EAGAIN). */
-function isListening(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect({ path }, () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'EAGAIN'));
-  });
-}
+const isListening = async (path: string): Promise<boolean> =>
+  ['connected', 'EAGAIN'].includes(await tryConnect({ path }));
 
 /** Elsewhere a file with the pid and the start time: a crash leaves it behind, so a holder that no longer lives does not count. */
 function lockByFile(run: RunDirectory): Lock | null {

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { chmod, lstat, unlink } from 'node:fs/promises';
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { LimpetError } from '@limpet/core';
+import { tryConnect } from '@limpet/system';
 import { checkSocketPath, type Link, type LinkHandlers, type SendOptions, SocketLink } from './link.ts';
 
 /** The send options apply to each accepted link. */
@@ -100,16 +101,8 @@ async function removeStale(path: string, inUse: unknown): Promise<void> {
 }
 
 /** Whether a process listens on the socket. Only a refusal or a missing file means no; a full backlog (EAGAIN) means yes. */
-function isAnswered(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(path);
-    socket.once('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', (error) => resolve(!isCode(error, 'ECONNREFUSED') && !isCode(error, 'ENOENT')));
-  });
-}
+const isAnswered = async (path: string): Promise<boolean> =>
+  !['ECONNREFUSED', 'ENOENT'].includes(await tryConnect({ path }));
 
 const isCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
