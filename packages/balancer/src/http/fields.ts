@@ -1,4 +1,4 @@
-import { internalPrefix, isBlank } from '@limpet/core';
+import { internalPrefix, sliceTrimmed } from '@limpet/core';
 
 /** Header names by what a proxy must do with them, all lower case. */
 
@@ -103,17 +103,8 @@ export function connectionTokens(value: string): readonly string[] {
   return tokens.filter((token) => token !== '').map((token) => token.toLowerCase());
 }
 
-/**
- * Strips spaces and tabs. trim() would also strip \v and \xa0, which other parsers keep, and a regular expression would take quadratic time
- * on 16 KiB of spaces.
- */
-export function withoutSpace(value: string): string {
-  let from = 0;
-  let to = value.length;
-  while (from < to && isBlank(value.charCodeAt(from))) from += 1;
-  while (from < to && isBlank(value.charCodeAt(to - 1))) to -= 1;
-  return value.slice(from, to);
-}
+/** Strips spaces and tabs. */
+export const withoutSpace = (value: string): string => sliceTrimmed(value, 0, value.length);
 
 /** Whether this is the one coding that is understood. `,chunked` and `gzip, chunked` are read differently by different servers. */
 export const isChunked = (coding: string): boolean => withoutSpace(coding).toLowerCase() === 'chunked';

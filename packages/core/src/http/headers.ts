@@ -5,8 +5,7 @@
 export const cookieValuesMax = 16;
 
 const equals = 0x3d;
-/** A space or a tab. */
-export const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
+const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
 
 /**
  * Every value of the cookie `name` in a Cookie header, in order, as sent: not percent-decoded, quotes kept. Reads
@@ -24,15 +23,18 @@ export function readCookie(header: string | undefined, name: string): readonly s
     if (header.startsWith(name, at)) {
       let valueAt = at + name.length;
       while (valueAt < end && isBlank(header.charCodeAt(valueAt))) valueAt++;
-      if (valueAt < end && header.charCodeAt(valueAt) === equals) found.push(trim(header, valueAt + 1, end));
+      if (valueAt < end && header.charCodeAt(valueAt) === equals) found.push(sliceTrimmed(header, valueAt + 1, end));
     }
     at = end + 1;
   }
   return found;
 }
 
-/** Space and tab only: `String.trim` also removes characters that belong to a value. */
-function trim(text: string, from: number, to: number): string {
+/**
+ * Cuts a part out of `text`, without the spaces and tabs around it. `String.trim` would also strip \v and \xa0, which other parsers keep,
+ * and a regular expression would take quadratic time on 16 KiB of spaces.
+ */
+export function sliceTrimmed(text: string, from: number, to: number): string {
   let start = from;
   let end = to;
   while (start < end && isBlank(text.charCodeAt(start))) start++;
