@@ -15,6 +15,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { messageOf } from '@limpet/cli-base/terminal/units';
+import { attempt } from '@limpet/core';
 import { keepUser, runProgram } from './machine.ts';
 
 /** Describes the path itself, also if it is a link. Undefined if nothing is there. */
@@ -28,13 +29,7 @@ export function statOf(path: string): Stats | undefined {
 }
 
 /** The path without links. Null if it leads nowhere, or to where this user cannot look. */
-export function realOf(path: string): string | null {
-  try {
-    return realpathSync(path);
-  } catch {
-    return null;
-  }
-}
+export const realOf = (path: string): string | null => attempt(() => realpathSync(path), null);
 
 /** Null if there is no file. A link, such as that of a masked unit, is a person's work, and equals no text. */
 export function readPresent(path: string): string | null {

@@ -11,18 +11,19 @@ import {
   refuseProblems,
   resolveOptions,
 } from '@limpet/config';
-import { LimpetError } from '@limpet/core';
+import { attempt, LimpetError } from '@limpet/core';
 import {
   findServiceAt,
   isInOtherApp,
   onlyService,
   readServices,
   type Service,
+  serviceAccountOf,
   serviceNamed,
   userOf,
   whichService,
 } from './installed-services.ts';
-import { type Account, accountOf, findAccount, isRoot, serviceError } from './machine.ts';
+import { type Account, accountOf, findAccount, isRoot } from './machine.ts';
 
 /* Decides which cluster a command is about, and as which user it runs. It loads no file of another user to find that out. */
 
@@ -34,13 +35,8 @@ export type Target =
   /** A process of the user runs it, because it loads files of that user, or runs a program as that user. */
   | { readonly kind: 'user'; readonly account: Account; readonly service?: Service; readonly runDir?: string };
 
-function statOrNull(path: string, stat: (path: string) => Stats = lstatSync): Stats | null {
-  try {
-    return stat(path);
-  } catch {
-    return null;
-  }
-}
+const statOrNull = (path: string, stat: (path: string) => Stats = lstatSync): Stats | null =>
+  attempt(() => stat(path), null);
 
 const isRunning = (runDir: string): boolean => existsSync(join(runDir, 'cluster.json'));
 
@@ -64,8 +60,7 @@ function findOwningService(path: string): Extract<Target, { kind: 'user' }> | nu
     findServiceAt(services, path) ??
     services.find(({ name, user }) => uid !== undefined && user === undefined && findAccount(name)?.uid === uid);
   if (service === undefined) return null;
-  const account = findAccount(userOf(service));
-  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
+  const account = serviceAccountOf(service);
   return account.uid === 0 ? null : { kind: 'user', account, service };
 }
 

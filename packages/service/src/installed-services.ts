@@ -7,7 +7,7 @@ import type { TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findConfigFiles, findUntrusted, flagOf, storedNames } from '@limpet/config';
-import { serviceError } from './machine.ts';
+import { type Account, findAccount, serviceError } from './machine.ts';
 
 /** What `limpet service install` was asked for. Its units have its name. */
 export interface Service {
@@ -69,6 +69,13 @@ export const formatRecord = (service: InstalledService): string => `${JSON.strin
 export const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 export const userOf = ({ name, user = name }: Pick<Service, 'name' | 'user'>): string => user;
+
+/** Throws LIMPET_SERVICE if the service's user is missing. */
+export function serviceAccountOf(service: Pick<Service, 'name' | 'user'>): Account {
+  const account = findAccount(userOf(service));
+  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
+  return account;
+}
 
 /** Has the run directory, the repository, the releases and what they share. It is the home of a system user. */
 export const stateFolderOf = (name: string): string => `/var/lib/${name}`;

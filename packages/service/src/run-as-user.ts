@@ -9,7 +9,7 @@ import type { Screen } from '@limpet/cli-base/terminal/screen';
 import { may } from './access.ts';
 import { usesMachineLimpet } from './copies/limpet-copy.ts';
 import type { Target } from './find-target.ts';
-import { type Service, startArguments, userOf, workingFolderOf } from './installed-services.ts';
+import { type Service, serviceAccountOf, startArguments, userOf, workingFolderOf } from './installed-services.ts';
 import { spawnOffTerminal } from './jobs/own-terminal.ts';
 import { readRootsFiles, rootsFilesVariable } from './jobs/unit-variables.ts';
 import { becomeUser, commandAs, findAccount, isRoot, serviceError, systemPath, variablesOf } from './machine.ts';
@@ -28,9 +28,7 @@ export async function runAsUser(
   testRunner?: Duplex,
 ): Promise<ExitCode> {
   const { service } = target;
-  const account = target.kind === 'user' ? target.account : isRoot() ? findAccount(userOf(target.service)) : undefined;
-  if (account === null)
-    throw serviceError(`the user ${service && userOf(service)} is missing: run limpet service install again`);
+  const account = target.kind === 'user' ? target.account : isRoot() ? serviceAccountOf(target.service) : undefined;
   // The service's own Limpet cannot know that this one is newer.
   const mayWarn = target.kind === 'service' && ['status', 'restart'].includes(verb) && !others.includes('--json');
   const warnings = mayWarn ? await findUpgradeWarnings(target.service.runDir, adviseInstall, account) : [];
@@ -96,8 +94,7 @@ const statusBytesMax = 16 * 1024 * 1024;
 
 /** How to run the service's own Limpet as its user. `through` is a program that gets its words. Throws LIMPET_SERVICE. */
 export function planCommand(service: Service, args: readonly string[], through: readonly string[] = []) {
-  const account = isRoot() ? findAccount(userOf(service)) : undefined;
-  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
+  const account = isRoot() ? serviceAccountOf(service) : undefined;
   const words = [...through, service.node, '--', service.command, ...args];
   const env = { PATH: systemPath, LIMPET_RUN_DIR: service.runDir, ...(account && variablesOf(account)) };
   return { words: account ? commandAs(account, words) : words, env };

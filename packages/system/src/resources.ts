@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { ProcessUsage } from '@limpet/core';
+import { attempt, type ProcessUsage } from '@limpet/core';
 import { type Pace, processPace } from './pace.ts';
 
 let openFilesMax: number | null = null;
@@ -85,13 +85,7 @@ function processorsOf(quota: string | null, period: string | null): number {
   return share > 0 ? share : Number.POSITIVE_INFINITY;
 }
 
-export function readOrNull(path: string): string | null {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    return null;
-  }
-}
+export const readOrNull = (path: string): string | null => attempt(() => readFileSync(path, 'latin1'), null);
 
 /** Returns a function that reports the resource usage, with the longest event loop delay since its last call. */
 export function watchUsage(pace: Pace = processPace): () => ProcessUsage {

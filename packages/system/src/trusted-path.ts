@@ -71,13 +71,7 @@ function search(path: string, isOpenToRootsGroup: (path: string) => boolean): Un
   return isSticky ? { path: folder, uid: 0 } : null;
 }
 
-function statOf(path: string): Stats | undefined {
-  try {
-    return lstatSync(path);
-  } catch {
-    return undefined;
-  }
-}
+const statOf = (path: string): Stats | undefined => attempt(() => lstatSync(path), undefined);
 
 /** The user's name, or else the number. */
 const nameOfUser = (uid: number): string => outputOf('id', '-nu', String(uid)).trim() || `#${uid}`;

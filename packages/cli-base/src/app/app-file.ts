@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, extname, isAbsolute, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { LimpetError, suggest } from '@limpet/core';
+import { attempt, LimpetError, suggest } from '@limpet/core';
 
 export interface AppFile {
   /** The absolute path passed to node. */
@@ -143,12 +143,7 @@ export function findTsx(file: string): string | null {
   return path === null ? null : pathToFileURL(path).href;
 }
 
-function findModule(file: string, name: string): string | null {
-  try {
-    return createRequire(file).resolve(name);
-  } catch {
-    return null;
-  }
-}
+const findModule = (file: string, name: string): string | null =>
+  attempt(() => createRequire(file).resolve(name), null);
 
 export const refuse = (file: string, why: string): LimpetError => new LimpetError('LIMPET_APP_FILE', { file, why });

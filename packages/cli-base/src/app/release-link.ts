@@ -1,6 +1,7 @@
 import { lstatSync, realpathSync } from 'node:fs';
 import { basename, isAbsolute, join, relative, sep } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import { foldersFrom } from './app-file.ts';
 
 /** Where a command runs. */
@@ -10,13 +11,7 @@ interface Shell {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-function resolved(path: string): string | null {
-  try {
-    return realpathSync(path);
-  } catch {
-    return null;
-  }
-}
+const resolved = (path: string): string | null => attempt(() => realpathSync(path), null);
 
 /** The working directory as the shell names it, with its links. */
 export function logicalFolder({ folder, environment: { PWD } }: Shell): string {

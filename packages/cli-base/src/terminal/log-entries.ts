@@ -1,5 +1,5 @@
 import { isOwnLog } from '@limpet/config';
-import { type LogLevel, printable } from '@limpet/core';
+import { attempt, type LogLevel, printable } from '@limpet/core';
 import type { Screen } from './screen.ts';
 import { count } from './units.ts';
 
@@ -54,13 +54,8 @@ const levelPattern =
 /** A level is looked for only in the beginning of a line. */
 const prefixLength = 60;
 
-export function parseJsonLine(line: string): { readonly [name: string]: unknown } | null {
-  try {
-    return line.startsWith('{') ? JSON.parse(line) : null;
-  } catch {
-    return null;
-  }
-}
+export const parseJsonLine = (line: string): { readonly [name: string]: unknown } | null =>
+  attempt(() => (line.startsWith('{') ? JSON.parse(line) : null), null);
 
 /** The supervisor's lines begin with their time and level. In a crash that an earlier release has logged, only the first line has a time. */
 function parseSupervisorEntry(line: string, before: OutputEntry | null): OutputEntry {

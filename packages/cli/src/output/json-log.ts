@@ -1,7 +1,7 @@
 import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '@limpet/cli-base/terminal/log-entries';
 import { withTypedCommands } from '@limpet/cli-base/terminal/typed-commands';
-import { printable } from '@limpet/core';
+import { attempt, printable } from '@limpet/core';
 import pino from 'pino';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
 import { explainNodes, explainUnservedPort, type NodeNoteFacts } from './format-banner.ts';
@@ -28,13 +28,8 @@ export function createJsonLogger(destination: pino.DestinationStream, hasTime = 
 }
 
 /** `JSON.stringify` throws for a value that is nested more deeply than the stack allows, although `JSON.parse` has read it. */
-function formatJson(value: object, fallback: object): string {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return JSON.stringify(fallback);
-  }
-}
+const formatJson = (value: object, fallback: object): string =>
+  attempt(() => JSON.stringify(value), JSON.stringify(fallback));
 
 export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFacts): ClusterLog {
   const log = createJsonLogger(writer);

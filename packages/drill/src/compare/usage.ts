@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release } from 'node:os';
+import { attempt } from '@limpet/core';
 import { readProcStat } from '@limpet/system';
 import { type ProcessRole, type RunningProcess, roles } from './setup.ts';
 
@@ -52,10 +53,6 @@ function memoryOf(pid: number): number {
 
 /** Returns no children on systems without /proc, where usage is not measured either. */
 export function childrenOf(pid: number): readonly number[] {
-  try {
-    const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1');
-    return text.trim().split(' ').filter(Boolean).map(Number);
-  } catch {
-    return [];
-  }
+  const text = attempt(() => readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1'), '');
+  return text.trim().split(' ').filter(Boolean).map(Number);
 }

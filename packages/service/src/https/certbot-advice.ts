@@ -1,7 +1,7 @@
 import { accessSync, constants, readlinkSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { Settings } from '@limpet/config';
-import { httpPort, shellWord } from '@limpet/core';
+import { attempt, httpPort, shellWord } from '@limpet/core';
 import { isInside } from '../app-files.ts';
 import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
 
@@ -9,12 +9,8 @@ import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
 
 /** Also for a link to such a file. */
 export function isCertbotFile(path: string): boolean {
-  if (isInside(path, certbotFolder())) return true;
-  try {
-    return isInside(resolve(dirname(path), readlinkSync(path)), certbotFolder());
-  } catch {
-    return false;
-  }
+  const target = attempt(() => resolve(dirname(path), readlinkSync(path)), path);
+  return [path, target].some((one) => isInside(one, certbotFolder()));
 }
 
 function isClosed(path: string): boolean {

@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { attempt } from '@limpet/core';
 import { type Service, userOf } from '../installed-services.ts';
 import { systemPath } from '../machine.ts';
 import { pairFileOf } from './domains.ts';
@@ -9,13 +10,7 @@ import { pairFileOf } from './domains.ts';
 
 const defaultFolder = '/etc/letsencrypt';
 
-function readOrEmpty(file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return '';
-  }
-}
+const readOrEmpty = (file: string): string => attempt(() => readFileSync(file, 'utf8'), '');
 
 export const certbotFolder = (): string =>
   /^config-dir\s*[=: ]\s*(\/\S+)/m.exec(readOrEmpty(join(defaultFolder, 'cli.ini')))?.[1] ?? defaultFolder;

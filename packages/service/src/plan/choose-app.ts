@@ -1,6 +1,7 @@
 import { resolveApp } from '@limpet/cli-base/app/app-command';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { parseStaticFolder, planPools, type Settings } from '@limpet/config';
+import { attempt } from '@limpet/core';
 import { isInside } from '../app-files.ts';
 import { hasApp, type Service } from '../installed-services.ts';
 import type { Place } from './choose-place.ts';
@@ -50,9 +51,5 @@ export function assertFitsReleases(
 /** Null if there is none: `limpet check` says why. */
 export function findAppFile(app: AppWords, folder: string, settings: Settings): string | null {
   if (!hasApp(app)) return null;
-  try {
-    return resolveApp({ words: app.words, rest: app.rest, folder, environment: {} }, settings).file;
-  } catch {
-    return null;
-  }
+  return attempt(() => resolveApp({ words: app.words, rest: app.rest, folder, environment: {} }, settings).file, null);
 }

@@ -1,7 +1,7 @@
 import { type ExitCode, type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { syncFront } from '../front/haproxy.ts';
-import { type Service, startArguments, userOf, workingFolderOf } from '../installed-services.ts';
-import { findAccount, serviceError, tryProgramAs } from '../machine.ts';
+import { type Service, serviceAccountOf, startArguments, workingFolderOf } from '../installed-services.ts';
+import { serviceError, tryProgramAs } from '../machine.ts';
 import { runAsUser } from '../run-as-user.ts';
 import type { Units } from '../units.ts';
 
@@ -62,10 +62,8 @@ export function report({ call, service }: UpgradeContext, what: string): 0 {
 /** Runs a command of the service's own Limpet, as its user and in its folder. */
 export function runAsService(service: Service, words: readonly string[]): ReturnType<typeof tryProgramAs> {
   const { node, command, runDir } = service;
-  const account = findAccount(userOf(service));
-  if (account === null) throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
   const options = { cwd: workingFolderOf(service), env: { LIMPET_RUN_DIR: runDir }, timeout: checkMs };
-  return tryProgramAs(account, [node, '--', command, ...words], options);
+  return tryProgramAs(serviceAccountOf(service), [node, '--', command, ...words], options);
 }
 
 /** Throws LIMPET_SERVICE unless the unit's Limpet runs on its Node, and can take the cluster over or restart it. */
