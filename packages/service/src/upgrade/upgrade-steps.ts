@@ -77,6 +77,6 @@ function checkWith(service: Service, words: readonly string[]): void {
   const version = runAsService(service, ['--version']);
   const problem = !version.isOk
     ? `${command} does not run with ${node}:\n${version.output}\nInstall a Limpet and a Node that work together.`
-    : checked.output.replace(/^limpet: /, '');
+    : checked.output.replace(/^limpet: |\s+\[LIMPET_SERVICE\]$/g, '');
   throw serviceError(`${problem}\nNothing was changed.`);
 }
