@@ -75,7 +75,7 @@ describe('a site with --domain', () => {
     const click = `${curl} -X PUT -d a https://chat.test/upload`;
     const curls = host.run(`until [ -e /run/over ]; do ${click} 2>&1; echo; sleep 0.1; done`);
     // It ends only when the new balancers accept.
-    const body = "until journalctl -u chat | grep 'new balancers accept'; do echo a; sleep 0.5; done; sleep 3";
+    const body = "until journalctl -u chat | grep 'new balancers are accepting'; do echo a; sleep 0.5; done; sleep 3";
     const slow = host.run(`{ ${body}; } | curl -fsS -T - https://chat.test/upload`);
     await host.until(`[ $(ss -Htn state established dport = :443 | wc -l) -ge 3 ]`);
 
