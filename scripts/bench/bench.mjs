@@ -2,7 +2,6 @@
 // All processes are real, started by `limpet start`; processor time is read from /proc.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import { tsImport } from 'tsx/esm/api';
 import { benchAfterKill } from './after-kill.mjs';
 import { benchCrowd } from './crowds/crowd.mjs';
 import { benchSessionLog } from './session-log.mjs';
@@ -13,6 +12,8 @@ import { benchBodies } from './stacks/bodies.mjs';
 import { benchCarts } from './stacks/carts.mjs';
 import { benchQuiet } from './stacks/quiet.mjs';
 import { benchWrite } from './stacks/write.mjs';
+import { benchSurvival } from './survival/survival.mjs';
+import { benchUpgrade } from './upgrade.mjs';
 
 /** A benchmark stays only while a page cites its figures, or while it guards the path of every request. */
 const parts = {
@@ -23,9 +24,8 @@ const parts = {
   'as-is': benchAsIs,
   bodies: benchBodies,
   static: benchStaticFiles,
-  // These two import the helpers of the tests, which are TypeScript.
-  upgrade: async () => (await tsImport('./upgrade.mjs', import.meta.url)).benchUpgrade(),
-  survival: async () => (await tsImport('./survival/survival.mjs', import.meta.url)).benchSurvival(),
+  upgrade: benchUpgrade,
+  survival: benchSurvival,
   'after-kill': benchAfterKill,
   crowd: benchCrowd,
   quiet: benchQuiet,

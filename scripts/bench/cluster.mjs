@@ -4,9 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { tsImport } from 'tsx/esm/api';
+import * as launcher from '../../test/support/cluster.ts';
 
-const launcher = await tsImport('../../test/support/cluster.ts', import.meta.url);
 const run = promisify(execFile);
 export const app = launcher.counterApp;
 

@@ -65,7 +65,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   conformance: {
     about: 'raw requests through the balancer, and through other proxies beside it',
-    command: 'npx tsx scripts/checks/conformance.ts --against',
+    command: 'node scripts/checks/conformance.ts --against',
     needs: ['nginx', 'haproxy'],
   },
   systemd: {

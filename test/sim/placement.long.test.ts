@@ -69,7 +69,7 @@ describe('placement', () => {
   test('npm run simulate writes its page and chart, and names a wrong option', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'limpet-simulate-'));
     const run = (...options: string[]) =>
-      promisify(execFile)(process.execPath, ['--import', 'tsx', 'scripts/bench/simulate.ts', ...options], {
+      promisify(execFile)(process.execPath, ['scripts/bench/simulate.ts', ...options], {
         cwd: root,
       });
     try {

@@ -1,5 +1,5 @@
 // The wait for a page and its files in Chromium, on a throttled line and with an empty cache. LOADS sets how often each side is loaded.
-import { tsImport } from 'tsx/esm/api';
+import { openBrowser } from '../../../test/support/browser.ts';
 import { percentile, printTable } from '../cluster.mjs';
 
 const loads = Number(process.env.LOADS ?? 7);
@@ -53,7 +53,6 @@ function describe(results) {
 }
 
 export async function measureWaits(sides, files) {
-  const { openBrowser } = await tsImport('../../../test/support/browser.ts', import.meta.url);
   const browser = await openBrowser(['--ignore-certificate-errors']);
   try {
     for (const [name, line] of Object.entries(lines)) {

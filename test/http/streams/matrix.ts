@@ -74,7 +74,7 @@ const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/
 const [certFile, keyFile] = [fixture('tls/localhost.cert.pem'), fixture('tls/localhost.key.pem')];
 
 async function startUpstreams(): Promise<{ readonly http: number; readonly https: number }> {
-  const child = fork(new URL('upstream.ts', import.meta.url), [certFile, keyFile], { execArgv: ['--import', 'tsx'] });
+  const child = fork(new URL('upstream.ts', import.meta.url), [certFile, keyFile], { execArgv: [] });
   onTestFinished(() => void child.kill('SIGKILL'));
   const [ports] = await once(child, 'message');
   return ports;
