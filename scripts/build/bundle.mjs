@@ -91,6 +91,8 @@ const common = {
   bundle: true,
   platform: 'node',
   target: 'node26',
+  // Node 26 has `using`, but an app's bundler and the older Node of an `--as-is` command may not parse it.
+  supported: { using: false },
   sourcemap: 'linked',
   legalComments: 'none',
   plugins: [httpWithoutUndici, undiciClientsOnly, registry],
