@@ -1,6 +1,4 @@
 export * from './affinity/affinity-resolver.ts';
-export { openOf } from './affinity/choose-upstream.ts';
-export { connectionOf, mayNameId, openingBytes, opensConnection } from './affinity/connection-ids.ts';
 export * from './affinity/node-pool.ts';
 export * from './affinity/pin-cookie.ts';
 export * from './affinity/pool-pins.ts';

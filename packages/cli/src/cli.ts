@@ -71,7 +71,7 @@ const usageCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 export const exitCodeOf = (code: ErrorCode): ExitCode => (usageCodes.has(code) ? 2 : 1);
 
-/** Runs the command that `argv` (without node and script) asks for, and gives the exit code. Never rejects. */
+/** Runs the command that `argv` (without node and script) asks for, and gives the exit code. Never rejects. @public */
 export async function main(argv: readonly string[]): Promise<number> {
   const asJson = argv.slice(0, argv.includes('--') ? argv.indexOf('--') : undefined).includes('--json');
   const screen = openScreen(process.env, asJson);

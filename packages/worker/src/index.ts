@@ -1,6 +1,5 @@
 export {
   type AdmissionRequest,
-  type LimpetResponse,
   RequestAdmission,
   RunningRequests,
 } from './admission/admission.ts';
