@@ -1,7 +1,7 @@
 export type * from './base/api-types.ts';
 export { type AppVersion, type DesiredState, initialDesiredState } from './base/desired-state.ts';
 export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from './base/events.ts';
-export type { StoredJobs } from './base/job-record.ts';
+export type { Job, StoredJobs } from './base/job-record.ts';
 export { askCluster, findRunningVersions } from './client/ask-cluster.ts';
 export { findCertificateWarnings, findFileErrors } from './client/find-file-errors.ts';
 export { planRunLaunch } from './client/plan-run-launch.ts';
@@ -18,7 +18,7 @@ export { findUnfinished } from './cluster/takeover/upgrade.ts';
 export type { WhyPinned, WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
 export { withoutPreloads } from './processes/launch-specs.ts';
-export { type Job, type JobEffect, type JobEvent, JobMachine } from './rules/job-machine.ts';
+export { type JobEffect, type JobEvent, JobMachine } from './rules/job-machine.ts';
 export { stableUptimeMs } from './rules/operations/back-off.ts';
 export type * from './rules/operations/events.ts';
 export { OperationMachine, operationTickMs } from './rules/operations/machine.ts';

@@ -49,3 +49,9 @@ export interface StoredJobs {
   /** The lines of drained jobs that the serving release lacks. */
   absentDrained?: readonly string[];
 }
+
+type DeepReadonly<Value> = { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> };
+
+/** Only `JobMachine` changes the records. All other code sees them as these types. */
+export type ReadonlyJobs = DeepReadonly<StoredJobs>;
+export type Job = DeepReadonly<JobRecord>;

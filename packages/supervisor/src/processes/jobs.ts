@@ -13,9 +13,8 @@ import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { Audience } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
-import type { JobRun } from '../base/job-record.ts';
+import type { Job, JobRun } from '../base/job-record.ts';
 import {
-  type Job,
   type JobCommand,
   type JobEffect,
   type JobEvent,

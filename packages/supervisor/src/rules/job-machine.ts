@@ -3,7 +3,7 @@ import { unreachable } from '@limpet/core';
 import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
-import type { JobRecord, JobRun, StoredJobs } from '../base/job-record.ts';
+import type { Job, JobRecord, JobRun, ReadonlyJobs, StoredJobs } from '../base/job-record.ts';
 import {
   applyLines,
   decideJob,
@@ -18,10 +18,7 @@ import {
 } from './jobs.ts';
 import type { OperationState } from './operations/state.ts';
 
-type DeepReadonly<Value> = { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> };
-
-/** A job as it looks from outside the machine. */
-export type Job = DeepReadonly<JobRecord>;
+type JobShell = Pick<JobRun, 'pid' | 'startTime' | 'mark'>;
 
 /** What the owner can ask of a job. */
 export type JobCommand =
@@ -36,12 +33,7 @@ export type JobEvent =
   /** A restart of all nodes has begun. Jobs get the new code when it has succeeded. */
   | { readonly kind: 'nodes-restart' }
   /** Answers the effect `start`, with the same `now`, and has no effects. Store the jobs before the command may begin. */
-  | {
-      readonly kind: 'started';
-      readonly job: Job;
-      readonly shell: Pick<JobRun, 'pid' | 'startTime' | 'mark'>;
-      readonly sharedMark?: string;
-    }
+  | { readonly kind: 'started'; readonly job: Job; readonly shell: JobShell; readonly sharedMark?: string }
   /** The shell of the run has ended. `how` is as in `JobEnd`. `hasRest`: other processes of the run live. */
   | { readonly kind: 'exited'; readonly job: Job; readonly how: string; readonly hasRest: boolean }
   /** Follows `exited` when the processes that were told to end have gone, and follows a start that has failed. */
@@ -101,7 +93,7 @@ export class JobMachine {
     this.#state = state;
   }
 
-  get stored(): DeepReadonly<StoredJobs> {
+  get stored(): ReadonlyJobs {
     return this.#stored;
   }
 
