@@ -109,7 +109,10 @@ const rotateEveryMs = 30_000;
 /** The turns of a quiet cluster come too seldom to keep a session with a shorter idle limit alive while a request runs on it. */
 const shortLifeMs = 4 * quietTurnMs;
 
-/** The sessions whose primary this worker is. All writes to the log are synchronous. */
+/**
+ * The sessions whose primary this worker is. Each worker appends only to its own log, so it copies a session from another worker's log before
+ * it changes that session. An ended session leaves a record called its _tombstone_. All writes to the log are synchronous.
+ */
 export class PrimarySessions {
   readonly live = new LiveSessions();
   /** New sessions before their first commit, which other requests cannot open. */
@@ -140,6 +143,8 @@ export class PrimarySessions {
     if (view === null) throw new Error('broken invariant: a worker with sessions has a view');
     return view;
   }
+
+  // ——— Finding and caching sessions ———
 
   /** Applies a view. Returns the sessions that it moves away while requests run on them. */
   enter(view: View): readonly LiveSession[] {
@@ -175,25 +180,10 @@ export class PrimarySessions {
     return session === known ? session : this.#add(session, this.#renewQuota().admitsLoaded());
   }
 
-  #add(session: LiveSession, isCached: boolean): LiveSession {
-    session.isTransient = !isCached;
-    return this.live.add(session);
-  }
-
-  /** Ends a request's use of a session. */
-  close(id: SessionId, request: RequestId): void {
-    const session = this.live.peek(id) ?? this.unborn.get(id);
-    if (session === undefined || !endRequest(session, request)) return;
-    if (session.record.mark.version === 0) this.unborn.delete(id);
-    else if (
-      session.isTransient &&
-      session.isInOwnLog &&
-      session.taken === null &&
-      session.record.responseBytes === 0
-    ) {
-      this.logUses([session]);
-      this.live.delete(id);
-    }
+  /** Finds the session of a request's record. Returns null if it has moved away or was reloaded. */
+  of(record: WorkingRecord): LiveSession | null {
+    const session = this.live.peek(record.id) ?? this.unborn.get(record.id);
+    return session?.record === record ? session : null;
   }
 
   /** The session if it is in memory, and is the version that the index has. */
@@ -206,95 +196,73 @@ export class PrimarySessions {
     return record;
   }
 
-  /** For housekeeping: forgets or ends a session that the index shows as expired, or else takes it over. It is not cached by this. */
-  maintain(key: Uint8Array, expiry: Expiry, priority: WritePriority): void {
-    const { log, isHandedOver } = this.#options;
-    const id = log.idOf(key);
-    if (id === null || this.#ownership.may(id) !== 'yes') return;
-    const isInUse = isHandedOver(id) || (this.live.peek(id)?.running.length ?? 0) > 0;
-    if (expiry === 'forget' && !isInUse) {
-      this.live.delete(id);
-      log.forget(key);
-      return;
-    }
-    const session = this.#load(id);
-    if (session === null) return;
-    if (!isInUse) this.endIfOver(session);
-    this.#copyToOwnLog(session, priority);
-  }
-
-  /** Ends a session to make room, unless a request uses it or it is another worker's. */
-  evict(key: Uint8Array, entry: IndexEntry): boolean {
-    const { log, isHandedOver, now } = this.#options;
-    const id = log.idOf(key);
-    if (id === null || this.#ownership.may(id) !== 'yes' || isHandedOver(id)) return false;
-    const record = (this.live.peek(id)?.running.length ?? 0) > 0 ? null : this.#load(id)?.record;
-    if (!record) return false;
-    // A retry of the request that has created it comes without its id. Any other must still find its entry, or it would run again.
-    const requestsFrom = entry.hasReturned ? now() - logKeptMs(this.#options) : Number.POSITIVE_INFINITY;
-    applyRetention(record, { requestsFrom, responsesFrom: now(), nowMs: now() });
-    const isFinal = record.log.size === 0 && !log.hasOlderElsewhere(entry);
-    // On a copy, because the session stays if its tombstone cannot be written.
-    const tombstone = workingRecord(record);
-    markEnded(tombstone, this.#nextStamp(record), now());
-    if (!log.write([{ kind: 'whole', record: snapshot(tombstone), isFinal }], 'reserve')) return false;
-    this.live.delete(id);
-    return true;
-  }
-
-  /** For compaction. */
-  get rewriteSource(): RewriteSource {
+  /** The newest version, from the cache or from the logs. The caller has checked that this worker may serve it. */
+  #load(id: SessionId): LiveSession | null {
     const { log, now } = this.#options;
-    const retention = this.#retentionOf(null);
-    const cached = (id: SessionId): WorkingRecord | null => {
-      const record = this.cached(id);
-      if (record === null) return null;
-      const requestsFrom = logKeptFrom(record, this.live.peek(id)?.running ?? [], now(), logKeptMs(this.#options));
-      applyRetention(record, { ...retention, requestsFrom });
-      return record;
-    };
-    if (!isShortOfRoom(log.room.usage)) return { cached, trim: (record) => applyRetention(record, retention) };
-    const responsesFrom = now() - responseKeptMs(this.#options);
-    const trim = (record: WorkingRecord): void => {
-      applyRetention(record, { ...retention, responsesFrom });
-      // A session stays cached while a response of this worker is undelivered. Only a former primary's may still be asked for.
-      for (const { request, at } of record.log.values()) if (at > this.#enteredAtMs) dropResponse(record, request);
-    };
-    return { cached, trim };
-  }
-
-  /**
-   * The log does not say which responses were delivered. A worker that has died or hung can have owed only its last ones, and their retries
-   * come within the deadline after the view. `changedAt`: the last change in the session's log; null if that is this worker's.
-   */
-  #retentionOf(changedAt: number | null): Retention {
-    const { now, deadlineMs } = this.#options;
-    const nowMs = now();
-    const requestsFrom = nowMs - logKeptMs(this.#options);
-    if (nowMs - this.#enteredAtMs >= deadlineMs) return { requestsFrom, responsesFrom: nowMs - deadlineMs, nowMs };
-    return { requestsFrom, responsesFrom: changedAt === null ? 0 : changedAt - responseKeptMs(this.#options), nowMs };
-  }
-
-  /** A request has presented the session's id. This keeps the order of eviction current. */
-  returned(session: LiveSession): void {
-    const { id, touchedAt, attributes } = session.record;
-    if (!session.hasReturned) this.#logFirstReturn(session);
-    if (isEvictable(attributes.get(idleTimeoutAttribute))) this.#options.log.touch(id, touchedAt);
-  }
-
-  /** It is written at once, and also to a full log: after a crash the user would pass for a crawler. */
-  #logFirstReturn(session: LiveSession): void {
-    const { log } = this.#options;
-    const { id, touchedAt } = session.record;
+    const known = this.live.peek(id);
+    if (known?.seen === this.#ownership.view) return known;
     const entry = log.find(id);
-    if (entry === null) return;
-    session.hasReturned = true;
-    if (entry.hasReturned || evictionClassOf(entry) === null) return;
-    log.touch(id, touchedAt);
-    // A reader ignores the use of a session that it does not know yet, so the use must not be in another log than the session.
-    if (session.isInOwnLog) log.write([{ kind: 'touches', sessions: [[id, touchedAt]] }], 'reserve');
-    else this.#copyToOwnLog(session, 'reserve');
+    const record = this.cached(id) ?? log.load(id);
+    // Otherwise it was not cached, or another primary has changed it since.
+    const isUnchanged = known?.record === record;
+    if (!isUnchanged) this.live.delete(id);
+    if (entry === null || record === null) return null;
+    const isInOwnLog = log.isOwn(entry);
+    // The requests stay, however old: one that ran for a long time at a former primary may be retried now.
+    if (!isUnchanged)
+      applyRetention(record, { ...this.#retentionOf(isInOwnLog ? null : log.logOf(entry).changedAt), requestsFrom: 0 });
+    const session = isUnchanged ? known : this.#liveOf(record, isInOwnLog);
+    session.seen = this.#ownership.view;
+    session.isInOwnLog = isInOwnLog;
+    if (!isInOwnLog || (!isUnchanged && entry.formerLifeSeconds > 0)) session.graceMs = touchGraceMs(this.#options);
+    if (!record.deleted && this.#endsWithItsNode(entry)) this.#end(session, now(), lostBy);
+    return session;
   }
+
+  /** Without a buddy (`--store memory`), a session is not taken over from a worker that has died. */
+  #endsWithItsNode(entry: IndexEntry): boolean {
+    const { name } = this.#options.log.logOf(entry);
+    return this.#view().copies < 2 && !isRetiredLog(name) && this.#ownership.hasEnded(name);
+  }
+
+  #liveOf(record: WorkingRecord, isInOwnLog: boolean): LiveSession {
+    const { view: seen } = this.#ownership;
+    return {
+      record,
+      running: [],
+      seen,
+      isInOwnLog,
+      taken: null,
+      loggedUseAt: record.touchedAt,
+      graceMs: 0,
+      isTransient: false,
+      hasReturned: false,
+    };
+  }
+
+  #add(session: LiveSession, isCached: boolean): LiveSession {
+    session.isTransient = !isCached;
+    return this.live.add(session);
+  }
+
+  /** Also runs before a session enters the cache, because the turns of a quiet cluster are far apart. */
+  #renewQuota(now = this.#options.now()): CacheQuota {
+    if (this.#quota.renew(now)) this.live.keepIdleTransients();
+    return this.#quota;
+  }
+
+  /** Ends a request's use of a session. */
+  close(id: SessionId, request: RequestId): void {
+    const session = this.live.peek(id) ?? this.unborn.get(id);
+    if (session === undefined || !endRequest(session, request)) return;
+    if (session.record.mark.version === 0) this.unborn.delete(id);
+    else if (mayLeaveCache(session)) {
+      this.logUses([session]);
+      this.live.delete(id);
+    }
+  }
+
+  // ——— Committing changes ———
 
   /** Takes the place of a tombstone that has just been opened, with its request log. Requests that run on that see the session as ended. */
   create(id: SessionId): LiveSession {
@@ -311,12 +279,6 @@ export class PrimarySessions {
   /** An empty session that no request can find yet. */
   blank(id: SessionId): LiveSession {
     return this.#liveOf(emptyRecord(id), true);
-  }
-
-  /** Finds the session of a request's record. Returns null if it has moved away or was reloaded. */
-  of(record: WorkingRecord): LiveSession | null {
-    const session = this.live.peek(record.id) ?? this.unborn.get(record.id);
-    return session?.record === record ? session : null;
   }
 
   /** `old` is the session that this one replaces. The record changes only after the log has taken the commit. */
@@ -418,11 +380,60 @@ export class PrimarySessions {
     return true;
   }
 
-  /** Ends an expired or lost session. Without a tombstone the next primary, which adds a grace period, could revive it. */
-  #end(session: LiveSession, at: number, by?: string): void {
-    markEnded(session.record, this.#nextStamp(session.record, by), at);
-    session.isInOwnLog = false;
-    this.#copyToOwnLog(session, 'reserve');
+  // ——— Uses and expiry ———
+
+  /**
+   * Records a use. It is logged with the next batch, or at once if the logged use is older than the grace period, so that the next
+   * primary's grace period covers any use lost in a crash.
+   */
+  use(session: LiveSession): void {
+    const { record } = session;
+    if (record.deleted || record.mark.version === 0) return;
+    const lifeMs = record.lifeMs ?? this.#options.idleMs;
+    if (lifeMs < shortLifeMs) {
+      this.#shortLived.add(session);
+      this.#options.pace.markActive();
+    }
+    touch(record, this.#options.now());
+    this.usedAtMs = record.touchedAt;
+    session.graceMs = 0;
+    const unloggedMs = record.touchedAt - session.loggedUseAt;
+    // By now other workers may have dropped the session from their indexes, and only a whole record restores it.
+    if (unloggedMs > lifeMs) session.isInOwnLog = false;
+    this.#copyToOwnLog(session);
+    if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
+  }
+
+  /** Writes the last uses that the log does not have. */
+  logUses(sessions: Iterable<LiveSession>): void {
+    const { log } = this.#options;
+    const used = [...sessions].filter(({ record, loggedUseAt }) => !record.deleted && record.touchedAt > loggedUseAt);
+    if (used.length === 0) return;
+    const uses = used.map(({ record }) => [record.id, record.touchedAt] as const);
+    if (log.write([{ kind: 'touches', sessions: uses }])) {
+      for (const session of used) session.loggedUseAt = session.record.touchedAt;
+    } else for (const [id, at] of uses) log.touch(id, at);
+  }
+
+  /** A request has presented the session's id. This keeps the order of eviction current. */
+  returned(session: LiveSession): void {
+    const { id, touchedAt, attributes } = session.record;
+    if (!session.hasReturned) this.#logFirstReturn(session);
+    if (isEvictable(attributes.get(idleTimeoutAttribute))) this.#options.log.touch(id, touchedAt);
+  }
+
+  /** It is written at once, and also to a full log: after a crash the user would pass for a crawler. */
+  #logFirstReturn(session: LiveSession): void {
+    const { log } = this.#options;
+    const { id, touchedAt } = session.record;
+    const entry = log.find(id);
+    if (entry === null) return;
+    session.hasReturned = true;
+    if (entry.hasReturned || evictionClassOf(entry) === null) return;
+    log.touch(id, touchedAt);
+    // A reader ignores the use of a session that it does not know yet, so the use must not be in another log than the session.
+    if (session.isInOwnLog) log.write([{ kind: 'touches', sessions: [[id, touchedAt]] }], 'reserve');
+    else this.#copyToOwnLog(session, 'reserve');
   }
 
   /** Ends a session that is past a limit. */
@@ -435,29 +446,14 @@ export class PrimarySessions {
     if (isIdle || at > record.expiresAt) this.#end(session, at);
   }
 
-  /**
-   * Records a use. It is logged with the next batch, or at once if the logged use is older than the grace period, so that the next
-   * primary's grace period covers any use lost in a crash.
-   */
-  use(session: LiveSession): void {
-    const { record } = session;
-    if (record.deleted || record.mark.version === 0) return;
-    const { now, idleMs } = this.#options;
-    if ((record.lifeMs ?? idleMs) < shortLifeMs) this.#keepAwakeFor(session);
-    touch(record, now());
-    this.usedAtMs = record.touchedAt;
-    session.graceMs = 0;
-    const unloggedMs = record.touchedAt - session.loggedUseAt;
-    // By now other workers may have dropped the session from their indexes, and only a whole record restores it.
-    if (unloggedMs > (record.lifeMs ?? idleMs)) session.isInOwnLog = false;
-    this.#copyToOwnLog(session);
-    if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
+  /** Ends an expired or lost session. Without a tombstone the next primary, which adds a grace period, could revive it. */
+  #end(session: LiveSession, at: number, by?: string): void {
+    markEnded(session.record, this.#nextStamp(session.record, by), at);
+    session.isInOwnLog = false;
+    this.#copyToOwnLog(session, 'reserve');
   }
 
-  #keepAwakeFor(session: LiveSession): void {
-    this.#shortLived.add(session);
-    this.#options.pace.markActive();
-  }
+  // ——— Background work ———
 
   /** In every turn: shrinks the cache and logs uses when that is due, a slice at a time. True when the next slice should follow soon. */
   tick(): boolean {
@@ -465,17 +461,11 @@ export class PrimarySessions {
     for (const session of this.#shortLived) if (session.running.length === 0) this.#shortLived.delete(session);
     if (this.#shortLived.size > 0) this.#options.pace.markActive();
     this.#renewQuota(now);
-    const isEvicting = this.#evict(now);
-    return this.#logBatch(now) || isEvicting;
+    const isShrinking = this.#shrinkCache(now);
+    return this.#logBatch(now) || isShrinking;
   }
 
-  /** Also before each admission, because the turns of a quiet cluster are far apart. */
-  #renewQuota(now = this.#options.now()): CacheQuota {
-    if (this.#quota.renew(now)) this.live.keepIdleTransients();
-    return this.#quota;
-  }
-
-  #evict(now: number): boolean {
+  #shrinkCache(now: number): boolean {
     if (!this.live.isFull && now - this.#rotatedAtMs < rotateEveryMs) return false;
     const dropped = this.live.rotate(cachedPerTurn);
     this.logUses(dropped);
@@ -501,61 +491,83 @@ export class PrimarySessions {
     return this.#unchecked.length > 0;
   }
 
-  /** Writes the last uses that the log does not have. */
-  logUses(sessions: Iterable<LiveSession>): void {
+  /** Forgets or ends a session that the index shows as expired, or else takes it over. It is not cached by this. */
+  maintain(key: Uint8Array, expiry: Expiry, priority: WritePriority): void {
     const { log } = this.#options;
-    const used = [...sessions].filter(({ record, loggedUseAt }) => !record.deleted && record.touchedAt > loggedUseAt);
-    if (used.length === 0) return;
-    const uses = used.map(({ record }) => [record.id, record.touchedAt] as const);
-    if (log.write([{ kind: 'touches', sessions: uses }])) {
-      for (const session of used) session.loggedUseAt = session.record.touchedAt;
-    } else for (const [id, at] of uses) log.touch(id, at);
+    const id = log.idOf(key);
+    if (id === null || this.#ownership.may(id) !== 'yes') return;
+    const isInUse = this.#isInUse(id);
+    if (expiry === 'forget' && !isInUse) {
+      this.live.delete(id);
+      log.forget(key);
+      return;
+    }
+    const session = this.#load(id);
+    if (session === null) return;
+    if (!isInUse) this.endIfOver(session);
+    this.#copyToOwnLog(session, priority);
   }
 
-  /** The newest version, from the cache or from the logs. The caller has checked that this worker may serve it. */
-  #load(id: SessionId): LiveSession | null {
+  /** Ends a session to make room, unless a request uses it or it is another worker's. */
+  evict(key: Uint8Array, entry: IndexEntry): boolean {
     const { log, now } = this.#options;
-    const known = this.live.peek(id);
-    if (known?.seen === this.#ownership.view) return known;
-    const entry = log.find(id);
-    const record = this.cached(id) ?? log.load(id);
-    // Another primary has changed the session since it was cached.
-    if (known?.record !== record) this.live.delete(id);
-    if (entry === null || record === null) return null;
-    const isInOwnLog = log.isOwn(entry);
-    // The requests stay, however old: one that ran for a long time at a former primary may be retried now.
-    if (known?.record !== record)
-      applyRetention(record, { ...this.#retentionOf(isInOwnLog ? null : log.logOf(entry).changedAt), requestsFrom: 0 });
-    const session = known?.record === record ? known : this.#liveOf(record, isInOwnLog);
-    session.seen = this.#ownership.view;
-    session.isInOwnLog = isInOwnLog;
-    if (!isInOwnLog || (session !== known && entry.formerLifeSeconds > 0))
-      session.graceMs = touchGraceMs(this.#options);
-    if (!record.deleted && this.#endsWithItsNode(entry)) this.#end(session, now(), lostBy);
-    return session;
+    const id = log.idOf(key);
+    if (id === null || this.#ownership.may(id) !== 'yes' || this.#isInUse(id)) return false;
+    const record = this.#load(id)?.record;
+    if (!record) return false;
+    // A retry of the request that has created it comes without its id. Any other must still find its entry, or it would run again.
+    const requestsFrom = entry.hasReturned ? now() - logKeptMs(this.#options) : Number.POSITIVE_INFINITY;
+    applyRetention(record, { requestsFrom, responsesFrom: now(), nowMs: now() });
+    const isFinal = record.log.size === 0 && !log.hasOlderElsewhere(entry);
+    // On a copy, because the session stays if its tombstone cannot be written.
+    const tombstone = workingRecord(record);
+    markEnded(tombstone, this.#nextStamp(record), now());
+    if (!log.write([{ kind: 'whole', record: snapshot(tombstone), isFinal }], 'reserve')) return false;
+    this.live.delete(id);
+    return true;
   }
 
-  /** Without a buddy (`--store memory`), a session is not taken over from a worker that has died. */
-  #endsWithItsNode(entry: IndexEntry): boolean {
-    const { name } = this.#options.log.logOf(entry);
-    return this.#view().copies < 2 && !isRetiredLog(name) && this.#ownership.hasEnded(name);
+  #isInUse(id: SessionId): boolean {
+    return this.#options.isHandedOver(id) || (this.live.peek(id)?.running.length ?? 0) > 0;
   }
 
-  #liveOf(record: WorkingRecord, isInOwnLog: boolean): LiveSession {
-    const { view: seen } = this.#ownership;
-    return {
-      record,
-      running: [],
-      seen,
-      isInOwnLog,
-      taken: null,
-      loggedUseAt: record.touchedAt,
-      graceMs: 0,
-      isTransient: false,
-      hasReturned: false,
+  /** Gives compaction the cached records, and the rule for which requests and responses a rewritten record keeps. */
+  get rewriteSource(): RewriteSource {
+    const { log, now } = this.#options;
+    const retention = this.#retentionOf(null);
+    const cached = (id: SessionId): WorkingRecord | null => {
+      const record = this.cached(id);
+      if (record === null) return null;
+      const requestsFrom = logKeptFrom(record, this.live.peek(id)?.running ?? [], now(), logKeptMs(this.#options));
+      applyRetention(record, { ...retention, requestsFrom });
+      return record;
     };
+    if (!isShortOfRoom(log.room.usage)) return { cached, trim: (record) => applyRetention(record, retention) };
+    const responsesFrom = now() - responseKeptMs(this.#options);
+    const trim = (record: WorkingRecord): void => {
+      applyRetention(record, { ...retention, responsesFrom });
+      // A session stays cached while a response of this worker is undelivered. Only a former primary's may still be asked for.
+      for (const { request, at } of record.log.values()) if (at > this.#enteredAtMs) dropResponse(record, request);
+    };
+    return { cached, trim };
+  }
+
+  /**
+   * The log does not say which responses were delivered. A worker that has died or hung can have owed only its last ones, and their retries
+   * come within the deadline after the view. `changedAt`: the last change in the session's log; null if that is this worker's.
+   */
+  #retentionOf(changedAt: number | null): Retention {
+    const { now, deadlineMs } = this.#options;
+    const nowMs = now();
+    const requestsFrom = nowMs - logKeptMs(this.#options);
+    if (nowMs - this.#enteredAtMs >= deadlineMs) return { requestsFrom, responsesFrom: nowMs - deadlineMs, nowMs };
+    return { requestsFrom, responsesFrom: changedAt === null ? 0 : changedAt - responseKeptMs(this.#options), nowMs };
   }
 }
+
+/** A transient session leaves with its last request, unless the cache has something of it that this worker's log lacks. */
+const mayLeaveCache = ({ isTransient, isInOwnLog, taken, record }: LiveSession): boolean =>
+  isTransient && isInOwnLog && taken === null && record.responseBytes === 0;
 
 /** The whole record as it will be after `change`, which is applied to a copy. */
 function wholeAfter(record: WorkingRecord, change: (copy: WorkingRecord) => void): RecordInput {
