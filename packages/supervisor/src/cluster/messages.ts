@@ -4,18 +4,20 @@ import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../bas
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
-import type { ClusterContext } from './context.ts';
+import type { ClusterWith } from './context.ts';
 import { pinUserSoon } from './placement.ts';
-import { runQuery } from './queries.ts';
-import { onActivity, onServing } from './quiet.ts';
+import { type QueryContext, runQuery } from './queries.ts';
+import { onActivity, onServing, type QuietContext } from './quiet.ts';
 import { markFormerServers } from './restart-advice.ts';
-import { checkServing } from './view-change.ts';
+import { checkServing, type ViewChangeContext } from './view-change.ts';
 import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
+
+export type MessageContext = QueryContext & QuietContext & ViewChangeContext & ClusterWith<'pins' | 'overload'>;
 
 const processors = availableProcessors();
 
 /** What the supervisor does with the messages of workers, balancers and commands. */
-export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
+export const controlHandlers = (cluster: MessageContext): ControlHandlers => ({
   admit(hello, peer) {
     cluster.environment.pace.markActive();
     return hello.role === 'command' || admit(cluster, hello, peer);
@@ -39,12 +41,12 @@ export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
   },
 });
 
-function findProcess(cluster: ClusterContext, { name, incarnation }: ControlPeer): RunningChild | undefined {
+function findProcess(cluster: MessageContext, { name, incarnation }: ControlPeer): RunningChild | undefined {
   const all = [...cluster.workers.processes, ...cluster.balancers.processes, ...cluster.port.processes];
   return all.find(({ entry }) => entry.name === name && entry.incarnation === incarnation);
 }
 
-function admit(cluster: ClusterContext, hello: Hello, peer: ControlPeer): boolean {
+function admit(cluster: MessageContext, hello: Hello, peer: ControlPeer): boolean {
   // Also checks the pid, because a child process of the app may have inherited the worker's environment.
   if (findProcess(cluster, peer)?.pid !== hello.pid) return rejectUntracked(peer);
   const worker = cluster.workers.find(hello.name, hello.incarnation);
@@ -73,7 +75,7 @@ export function rejectUntracked(peer: ControlPeer): false {
   return false;
 }
 
-function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: ControlPeer, message: ControlMessage): void {
+function onWorkerMessage(cluster: MessageContext, { name, incarnation }: ControlPeer, message: ControlMessage): void {
   const worker = cluster.workers.find(name, incarnation);
   if (worker === null) return;
   const { id: node } = worker.slot;
@@ -153,7 +155,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
 }
 
 /** It stays true, because the warning about lost data comes when the worker that has reported it is gone. */
-function publishUserMemory(cluster: ClusterContext): void {
+function publishUserMemory(cluster: MessageContext): void {
   if (cluster.keepsUsersInMemory) return;
   cluster.keepsUsersInMemory = cluster.workers.all.some(
     ({ stats }) => stats.appSessions?.keptIn === 'memory' || stats.appMemory?.some(({ isUserData }) => isUserData),
@@ -161,7 +163,7 @@ function publishUserMemory(cluster: ClusterContext): void {
   if (cluster.keepsUsersInMemory) welcomeBalancers(cluster);
 }
 
-function publishCutOff(cluster: ClusterContext): void {
+function publishCutOff(cluster: MessageContext): void {
   const isCutOff = cluster.workers.all.some(({ state, stats }) => state.isConnected && stats.isCutOff);
   if (isCutOff === cluster.isCutOff) return;
   cluster.isCutOff = isCutOff;
@@ -169,7 +171,7 @@ function publishCutOff(cluster: ClusterContext): void {
   if (isCutOff) cluster.warn(`${cluster.options.store} cannot be used: health checks get 503 until it can`);
 }
 
-function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: ControlMessage): void {
+function onBalancerMessage(cluster: MessageContext, peer: ControlPeer, message: ControlMessage): void {
   // Its last message may be read after its end.
   if (message.kind === 'cut') cluster.stop.countCut(message.requests);
   const slot = cluster.balancers.find(peer.name, peer.incarnation);
@@ -226,7 +228,7 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
 }
 
 async function answer(
-  cluster: ClusterContext,
+  cluster: MessageContext,
   peer: ControlPeer,
   { sequence, question, body }: ControlMessage & { readonly kind: 'ask' },
 ): Promise<void> {

@@ -1,22 +1,24 @@
 import { type NodeId, type PinTarget, type SessionFamily, type SessionPin, sessionPinsMax } from '@limpet/core';
 import { nodesOf } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
-import { type ClusterContext, isEnding } from './context.ts';
+import { type ClusterBasics, type ClusterWith, isEnding } from './context.ts';
 import { reportOperation } from './view-change.ts';
 
 // What places users besides their hash and the weights of nodes: pins by an operator, a pin link or the rebalancer.
+
+export type PlacementContext = ClusterWith<'operations' | 'rebalancer' | 'pinTimer' | 'figures'>;
 
 /** A pin waits a millisecond for each so many that there are: 100 ms at most. */
 const pinsPerMs = 100;
 
 /** Pins the sessions of each user to a target, all in one view; `home` removes the pin. Throws LIMPET_BAD_COMMAND. */
-export function pinUsers(cluster: ClusterContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
+export function pinUsers(cluster: PlacementContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
   changePins(cluster, users);
   cluster.operations.step({ kind: 'place' });
 }
 
 /** For a page load or a pin link. Those that come at about the same time share a view, which costs the more the more pins it has. */
-export function pinUserSoon(cluster: ClusterContext, family: SessionFamily, to: PinTarget): void {
+export function pinUserSoon(cluster: PlacementContext, family: SessionFamily, to: PinTarget): void {
   changePins(cluster, [[family, to]]);
   cluster.pinTimer ??= setTimeout(() => {
     cluster.pinTimer = null;
@@ -24,7 +26,7 @@ export function pinUserSoon(cluster: ClusterContext, family: SessionFamily, to: 
   }, cluster.state.pins.length / pinsPerMs).unref();
 }
 
-function changePins(cluster: ClusterContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
+function changePins(cluster: PlacementContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
   for (const [family, to] of users) {
     const others = cluster.state.pins.filter((one) => one.family !== family);
     if (to.kind === 'home') {
@@ -45,13 +47,13 @@ function changePins(cluster: ClusterContext, users: readonly (readonly [SessionF
 export type NamedTarget = Exclude<PinTarget, { readonly kind: 'home' }>;
 
 /** Whether the target is a node, or a version that has nodes. */
-export const hasTarget = ({ desired }: ClusterContext, { kind, name }: NamedTarget): boolean =>
+export const hasTarget = ({ desired }: ClusterBasics, { kind, name }: NamedTarget): boolean =>
   desired.now.versions.some((one) =>
     kind === 'version' ? one.name === name && one.nodes.length > 0 : one.nodes.includes(name as NodeId),
   );
 
 /** Throws if the target does not exist. */
-export function resolveTarget({ desired }: ClusterContext, to: NamedTarget): Pick<SessionPin, 'arm' | 'node'> {
+export function resolveTarget({ desired }: ClusterBasics, to: NamedTarget): Pick<SessionPin, 'arm' | 'node'> {
   if (to.kind === 'version') return { arm: desired.versionNamed(to.name).versionSlot, node: null };
   const version = desired.now.versions.find(({ nodes }) => nodes.includes(to.name as NodeId));
   if (to.kind === 'node' && version !== undefined) return { arm: version.versionSlot, node: to.name as NodeId };
@@ -59,7 +61,7 @@ export function resolveTarget({ desired }: ClusterContext, to: NamedTarget): Pic
 }
 
 /** Moves the busiest users away from an overloaded node, if --rebalance is on. Call once a second. */
-export function rebalance(cluster: ClusterContext): void {
+export function rebalance(cluster: PlacementContext): void {
   const { state, desired, figures } = cluster;
   if (!cluster.options.rebalance || state.view === null) return;
   const nodes = cluster.state.slots.map(({ id, version }) => ({

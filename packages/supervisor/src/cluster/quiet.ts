@@ -6,8 +6,10 @@ import { namesIn } from '../base/files.ts';
 import { isPlacementPublished } from '../rules/operations/members.ts';
 import type { NodeSlot } from '../rules/operations/nodes.ts';
 import { watchNames } from '../run-directory/folder-watch.ts';
-import type { ClusterContext } from './context.ts';
-import { checkAwaited, collectReports } from './reports.ts';
+import type { ClusterBasics, ClusterWith } from './context.ts';
+import { checkAwaited, collectReports, type ReportContext } from './reports.ts';
+
+export type QuietContext = ReportContext & ClusterWith<'sessionLog'>;
 
 /** Longer than the intervals of all reports, so that the figures are complete when the cluster becomes quiet. */
 const quietAfterMs = 2_500;
@@ -24,7 +26,7 @@ type Watcher = { close(): void };
  * more to do. A quiet cluster does not poll: a death shows by the exit event or the closed link, a hang by a request that waits, and a file
  * by the events of its folder. Returns the function that ends this.
  */
-export function watchQuietness(cluster: ClusterContext): () => void {
+export function watchQuietness(cluster: QuietContext): () => void {
   const { pace } = cluster.environment;
   let activeAtMs = performance.now();
   let watchers: Watcher[] = [];
@@ -52,20 +54,20 @@ export function watchQuietness(cluster: ClusterContext): () => void {
 }
 
 /** A process has had work, and says how much of the cluster's attention that needs. */
-export function onActivity(cluster: ClusterContext, { wantsTurn, awaited }: ControlMessage & { kind: 'active' }): void {
+export function onActivity(cluster: QuietContext, { wantsTurn, awaited }: ControlMessage & { kind: 'active' }): void {
   if (awaited !== undefined) checkAwaited(cluster, awaited);
   else if (wantsTurn) cluster.environment.pace.takeTurnSoon();
   else cluster.environment.pace.markActive();
 }
 
 /** A balancer has requests. That keeps the cluster awake only while a version is judged by its errors, or a program may read the status. */
-export function onServing({ environment, desired }: ClusterContext): void {
+export function onServing({ environment, desired }: ClusterBasics): void {
   const isJudging = desired.now.versions.slice(1).some(({ kept }) => kept === undefined);
   if (isJudging || environment.isStatusLive) environment.pace.markActive();
 }
 
 /** Whether the supervisor waits for something that only its periodic tasks would notice. */
-function isBusy(cluster: ClusterContext): boolean {
+function isBusy(cluster: QuietContext): boolean {
   const { state, desired } = cluster;
   const isChanging = ({ id, worker, givenUp }: NodeSlot): boolean =>
     desired.wants(id) && !givenUp ? !state.ring.includes(id) : worker !== null;
@@ -92,7 +94,7 @@ function afterEvents(act: () => void): () => void {
 }
 
 /** Acts when a file is deleted, and reads new output. Without a watch the cluster stays active. */
-function watchFolders({ run, environment, sessionLog }: ClusterContext): Watcher[] {
+function watchFolders({ run, environment, sessionLog }: QuietContext): Watcher[] {
   const { pace, outputs, sockets } = environment;
   const wake = afterEvents(() => pace.markActive());
   const turn = afterEvents(() => pace.takeTurnSoon());

@@ -2,24 +2,24 @@ import { versionAt } from '../base/desired-state.ts';
 import type { WorkerProcess } from '../processes/worker-process.ts';
 import { failsToStart } from '../rules/operations/nodes.ts';
 import { instanceOrderOf } from '../rules/operations/starts.ts';
-import { type ClusterContext, isEnding } from './context.ts';
+import { type ClusterWith, isEnding } from './context.ts';
 import { reportOperation } from './view-change.ts';
 
 // What an app does once, at its start, only a restart can make it do again. Limpet cannot see whether the app needs that, so it says so.
 
 /** The restarts that the app may need, each with its cause and its command. */
-export const findRestartAdvice = (cluster: ClusterContext): readonly string[] =>
+export const findRestartAdvice = (cluster: ClusterWith<'workers'>): readonly string[] =>
   [adviseOnInstanceZero(cluster), adviseOnFormerServers(cluster)].filter((line) => line !== null);
 
 /** Logs the advice on `NODE_APP_INSTANCE` when it changes. */
-export function reportInstanceZero(cluster: ClusterContext): void {
+export function reportInstanceZero(cluster: ClusterWith<'workers' | 'instanceAdvice'>): void {
   const advice = adviseOnInstanceZero(cluster);
   if (advice !== null && advice !== cluster.instanceAdvice) reportOperation(cluster, null, 'version', advice);
   cluster.instanceAdvice = advice;
 }
 
 /** Null if exactly one worker has started with 0, and while an operation or a start is about to change that. */
-function adviseOnInstanceZero(cluster: ClusterContext): string | null {
+function adviseOnInstanceZero(cluster: ClusterWith<'workers'>): string | null {
   const { workers, state, desired } = cluster;
   const { rollout, restarts } = desired.now;
   const holder = state.findSlot(instanceOrderOf(state)[0] ?? '');
@@ -50,7 +50,7 @@ function adviseOnInstanceZero(cluster: ClusterContext): string | null {
 }
 
 /** Call when the app has closed its server in this worker, or has replaced it with another. */
-export function markFormerServers(cluster: ClusterContext, worker: WorkerProcess): void {
+export function markFormerServers(cluster: ClusterWith<'workers'>, worker: WorkerProcess): void {
   if (worker.server === 'replaced') return;
   worker.server = 'replaced';
   const others = cluster.workers.all.filter(
@@ -62,7 +62,7 @@ export function markFormerServers(cluster: ClusterContext, worker: WorkerProcess
   if (others.length > 0 && advice !== null) cluster.warn(advice);
 }
 
-function adviseOnFormerServers({ workers }: ClusterContext): string | null {
+function adviseOnFormerServers({ workers }: ClusterWith<'workers'>): string | null {
   const former = workers.all.filter(({ server, state }) => server === 'former' && !state.leaving);
   if (former.length === 0) return null;
   return `the app has closed or replaced its server in one node, but not in ${namesOf(former)}. If it has finished its setup, users still get the setup page there, and could send it again. In that case, run limpet restart now`;

@@ -1,10 +1,14 @@
 import { hasMember, LimpetError, type NodeId } from '@limpet/core';
 import type { OperationChange } from '../base/events.ts';
 import type { OperationEffect } from '../rules/operations/events.ts';
-import { type ClusterContext, recordAddresses } from './context.ts';
+import { type ClusterBasics, type ClusterWith, recordAddresses } from './context.ts';
+
+export type ViewChangeContext = ClusterWith<'workers' | 'balancers' | 'port' | 'views' | 'health' | 'deaths'> &
+  ClusterWith<'moves' | 'moveCounter' | 'sessionLog' | 'appSessions' | 'appMemory' | 'timeline'> &
+  ClusterWith<'phase' | 'serving' | 'admin' | 'inheritance' | 'startedAt' | 'clockZeroMs'>;
 
 export function publishView(
-  cluster: ClusterContext,
+  cluster: ViewChangeContext,
   { view, before, deaths }: OperationEffect & { readonly kind: 'publish' },
 ): void {
   cluster.environment.pace.markActive();
@@ -28,7 +32,7 @@ export function publishView(
 }
 
 /** Ends the start once a node and the balancers serve. After a takeover the cluster serves already, so one balancer is enough. */
-export function checkServing(cluster: ClusterContext): void {
+export function checkServing(cluster: ViewChangeContext): void {
   const { options, port, balancers, workers, desired, state } = cluster;
   const { ring } = state;
   const ready = balancers.slots.filter(({ readyAt }) => readyAt !== null).length;
@@ -54,7 +58,7 @@ export function checkServing(cluster: ClusterContext): void {
 }
 
 export const reportOperation = (
-  { emit }: ClusterContext,
+  { emit }: ClusterBasics,
   node: NodeId | null,
   change: OperationChange,
   message: string,

@@ -7,9 +7,11 @@ import { findDaemons, findRemedy, killDaemons, type WorkerChild } from '../proce
 import type { WorkerProcess } from '../processes/worker-process.ts';
 import { describeOverdueEnd } from '../rules/operations/failed-starts.ts';
 import type { WorkerState } from '../rules/operations/nodes.ts';
-import { type ClusterContext, isEnding } from './context.ts';
+import { type ClusterWith, isEnding } from './context.ts';
 
 /* Why a worker has failed, mostly in its start, and what such a start may leave behind. */
+
+type FailureContext = ClusterWith<'operations' | 'workers' | 'port'>;
 
 /** A daemon may take this long to listen, so that it is not killed in the middle of its start, as in a migration. */
 const daemonStartMs = 10_000;
@@ -23,14 +25,14 @@ export interface ObservedDeath {
   readonly outOfMemory: string | null;
 }
 
-export function onSpawnError({ operations }: ClusterContext, worker: WorkerState, error: string): void {
+export function onSpawnError({ operations }: FailureContext, worker: WorkerState, error: string): void {
   const why = ownReason(`it could not be started: ${error}`);
   operations.step({ kind: 'ended', worker, why, isKilled: false, downMs: 0 });
 }
 
 /** Ends the daemons that a failed start has left, and then calls `goOn`. For a worker that has served, it calls `goOn` at once. */
 export function afterDaemons(
-  cluster: ClusterContext,
+  cluster: FailureContext,
   worker: WorkerProcess,
   status: ExitStatus,
   goOn: () => void,
@@ -48,7 +50,7 @@ export function afterDaemons(
 
 /** A start script that has put its server into the background would do so again, and each of these servers would want the port. */
 async function refuseDaemon(
-  cluster: ClusterContext,
+  cluster: FailureContext,
   worker: WorkerProcess,
   first: readonly WorkerChild[],
 ): Promise<void> {
@@ -69,7 +71,7 @@ async function refuseDaemon(
 
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 export function explainFailure(
-  { workers, options }: ClusterContext,
+  { workers, options }: FailureContext,
   worker: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {

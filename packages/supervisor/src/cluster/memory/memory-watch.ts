@@ -1,12 +1,14 @@
 import { formatSize } from '@limpet/config';
 import type { JobStatus } from '../../base/api-types.ts';
 import { reasonOf } from '../../base/files.ts';
-import type { ClusterContext } from '../context.ts';
+import type { ClusterWith } from '../context.ts';
 import { renewNode } from '../operations.ts';
-import { collectReports } from '../reports.ts';
-import { describeCluster, type Status } from '../status.ts';
+import { collectReports, type ReportContext } from '../reports.ts';
+import { describeCluster, type Status, type StatusContext } from '../status.ts';
 import { reportOperation } from '../view-change.ts';
 import { formatMib, MemoryLimit, type MemorySample } from './memory-limit.ts';
+
+type MemoryWatchContext = ReportContext & StatusContext & ClusterWith<'operations' | 'stop'>;
 
 const sampleMs = 1_000;
 /** Before this, a job may be no more than its shell. */
@@ -15,7 +17,7 @@ const jobLoadMs = 2_000;
 const jobStartMs = 20_000;
 
 /** Carries out `--max-memory`, and returns the function that ends this. A new limit begins without a history. */
-export function watchMemory(cluster: ClusterContext): () => void {
+export function watchMemory(cluster: MemoryWatchContext): () => void {
   let timer: NodeJS.Timeout | undefined;
   const stop = cluster.environment.pace.every(sampleMs, () => {
     const { maxMemory } = cluster.options;
@@ -42,7 +44,7 @@ export interface MemoryTarget {
   warn(message: string): void;
 }
 
-const targetOf = (cluster: ClusterContext): MemoryTarget => ({
+const targetOf = (cluster: MemoryWatchContext): MemoryTarget => ({
   status: () => describeCluster(cluster, 'text'),
   refresh: () => collectReports(cluster),
   mayRestartJob: () => cluster.jobs.mayStart,

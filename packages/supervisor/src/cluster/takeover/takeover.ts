@@ -8,9 +8,11 @@ import type { OrphanedCluster } from '../../run-directory/find-orphans.ts';
 import { isRole, type ProcessEntry } from '../../run-directory/process-table.ts';
 import { readCurrent, writeCurrent } from '../../session-log/log-folder.ts';
 import { writeOptions } from '../../settings/recorded-options.ts';
-import type { ClusterContext } from '../context.ts';
-import { failOverUnsupervised } from '../failover.ts';
-import { controlHandlers, rejectUntracked } from '../messages.ts';
+import type { ClusterWith } from '../context.ts';
+import { type FailoverContext, failOverUnsupervised } from '../failover.ts';
+import { controlHandlers, type MessageContext, rejectUntracked } from '../messages.ts';
+
+type TakeoverContext = FailoverContext & MessageContext & ClusterWith<'history' | 'term'>;
 
 const tickMs = 10;
 
@@ -28,7 +30,7 @@ export interface Takeover extends Extract<TakeoverEffect, { readonly kind: 'begi
  * two seconds; the control links stay open, and no welcome has been sent yet. Rejects with LIMPET_OTHER_KEYS when a process has other
  * keys: then nothing has been changed.
  */
-export async function meetOrphans(cluster: ClusterContext, orphans: OrphanedCluster): Promise<Takeover> {
+export async function meetOrphans(cluster: TakeoverContext, orphans: OrphanedCluster): Promise<Takeover> {
   const { environment, history, term } = cluster;
   const inherited = orphans.living.flatMap((entry) => RunningChild.inherit(environment, entry) ?? []);
   const processes = new Map(inherited.map((running) => [addressOf(running.entry), running]));
@@ -83,7 +85,7 @@ export async function meetOrphans(cluster: ClusterContext, orphans: OrphanedClus
  * Registers the inherited processes, sends them the views that they missed, and publishes this supervisor's first view. This is synchronous,
  * so no other message comes in between.
  */
-export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void {
+export function applyTakeover(cluster: TakeoverContext, takeover: Takeover): void {
   const { workers, balancers, emit } = cluster;
   const { term, inherited: view } = takeover;
   const handlers = controlHandlers(cluster);
@@ -118,7 +120,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
 }
 
 function register(
-  { operations, state, workers, balancers, port, health, versionTotals }: ClusterContext,
+  { operations, state, workers, balancers, port, health, versionTotals }: TakeoverContext,
   running: RunningChild,
   view: View | null,
 ): void {
@@ -140,7 +142,7 @@ function register(
 }
 
 /** Records this supervisor and its options with the log. */
-function claimSessionLog({ run, sessionLog, warn }: ClusterContext): void {
+function claimSessionLog({ run, sessionLog, warn }: TakeoverContext): void {
   if (sessionLog === null) return;
   try {
     if (readCurrent(run) !== sessionLog.path) writeCurrent(run, sessionLog.path);

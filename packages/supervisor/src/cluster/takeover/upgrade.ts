@@ -5,10 +5,10 @@ import { reasonOf } from '../../base/files.ts';
 import type { RunningChild } from '../../processes/running-child.ts';
 import { operationTickMs } from '../../rules/operations/machine.ts';
 import { describeRuntime, ownRuntime } from '../../run-directory/process-table.ts';
-import { type ClusterContext, isEnding, refuseDuringStop, type UpgradeState } from '../context.ts';
+import { type ClusterWith, isEnding, refuseDuringStop, type UpgradeState } from '../context.ts';
 import { restartFrom } from '../operations.ts';
-import { withNewEnvironment } from '../reload.ts';
-import { describeCluster, type Status } from '../status.ts';
+import { type ReloadContext, withNewEnvironment } from '../reload.ts';
+import { describeCluster, type Status, type StatusContext } from '../status.ts';
 import { describeCut } from '../stop.ts';
 import { checkModules } from '../versions/check-modules.ts';
 import { reportOperation } from '../view-change.ts';
@@ -18,6 +18,8 @@ import { welcomeBalancers } from '../welcome.ts';
  * The second half of `limpet upgrade`. This supervisor has taken the cluster over, and starts each process with its own Limpet and Node.
  * So it only has to replace them all. Nothing is stored: the command begins every upgrade with a new supervisor.
  */
+
+export type UpgradeContext = ReloadContext & StatusContext & ClusterWith<'test' | 'inheritance'>;
 
 /** How long a balancer may take to send its pins. */
 const pinsMs = failureTime(3_000);
@@ -41,24 +43,24 @@ export function findUnfinished(
     : `the canary ${canary} runs: first run limpet canary promote ${canary}, or limpet canary recall ${canary}`;
 }
 
-const findOwnUnfinished = (cluster: ClusterContext): string | null =>
+const findOwnUnfinished = (cluster: UpgradeContext): string | null =>
   findUnfinished(describeCluster(cluster, 'text'), cluster.test !== null);
 
 /**
  * A file that the workers have loaded, that has changed since, and that has not been written again since a version failed its test or was
  * rolled back. Only the supervisor that has seen that failure knows it.
  */
-export async function findRefusedFile(cluster: ClusterContext): Promise<string | null> {
+export async function findRefusedFile(cluster: ClusterWith<'control'>): Promise<string | null> {
   const { lastRecall } = cluster.state;
   if (lastRecall === null || lastRecall.isOverruled) return null;
   const replies = await checkModules(cluster, cluster.desired.main.nodes);
   return replies.find((reply) => reply?.file && (reply.writtenSinceMs ?? 0) <= lastRecall.atMs)?.file ?? null;
 }
 
-const isStopping = (cluster: ClusterContext): boolean => isEnding(cluster) || cluster.stop.hasBegun;
+const isStopping = (cluster: UpgradeContext): boolean => isEnding(cluster) || cluster.stop.hasBegun;
 
 /** Tells the log, and the command that follows the upgrade. */
-function warn(cluster: ClusterContext, warning: Reason): void {
+function warn(cluster: UpgradeContext, warning: Reason): void {
   const { upgrade } = cluster;
   if (upgrade === null || upgrade.warnings.length >= warningsMax) return;
   cluster.upgrade = { ...upgrade, warnings: [...upgrade.warnings, warning] };
@@ -66,7 +68,7 @@ function warn(cluster: ClusterContext, warning: Reason): void {
 }
 
 /** Begins to replace the balancers, and then the workers. The status shows the progress. Throws LIMPET_BAD_COMMAND. */
-export function beginUpgrade(cluster: ClusterContext): void {
+export function beginUpgrade(cluster: UpgradeContext): void {
   if (cluster.phase !== 'ready') throw badCommand('the cluster is starting or stopping');
   refuseDuringStop(cluster);
   if (cluster.upgrade !== null) throw badCommand('another limpet upgrade has begun');
@@ -94,7 +96,7 @@ export function beginUpgrade(cluster: ClusterContext): void {
 }
 
 /** A restart or a deploy may replace the processes that a failed upgrade has left. */
-function whenRepaired(cluster: ClusterContext, old: readonly RunningChild[], finish: () => void): void {
+function whenRepaired(cluster: UpgradeContext, old: readonly RunningChild[], finish: () => void): void {
   const { desired, state, environment } = cluster;
   const stop = environment.pace.every(repairCheckMs, () => {
     const isWhole = desired.main.nodes.every((node) => !desired.wants(node) || state.ring.includes(node));
@@ -105,7 +107,7 @@ function whenRepaired(cluster: ClusterContext, old: readonly RunningChild[], fin
 }
 
 /** Resolves when the last old process has ended, or with the reason why the upgrade stops. */
-async function replaceAll(cluster: ClusterContext, enter: EnterStep): Promise<Reason | null> {
+async function replaceAll(cluster: UpgradeContext, enter: EnterStep): Promise<Reason | null> {
   const { balancers, control, options } = cluster;
   // A balancer sends its pins at a supervisor's welcome, so they are all here when it has answered.
   await Promise.all(control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe' }, pinsMs)));
@@ -133,14 +135,14 @@ async function replaceAll(cluster: ClusterContext, enter: EnterStep): Promise<Re
 }
 
 /** A node keeps its release, but an app may have been edited in place. */
-async function warnOfEdits(cluster: ClusterContext): Promise<void> {
+async function warnOfEdits(cluster: UpgradeContext): Promise<void> {
   const file = (await checkModules(cluster, cluster.desired.main.nodes)).find((reply) => reply?.file)?.file;
   if (!file) return;
   const effect = 'has changed since the workers started, and the new workers run the app as it is on disk now';
   warn(cluster, { text: `${file} ${effect}`, open: `the app's code ${effect}` });
 }
 
-async function replaceWorkers(cluster: ClusterContext, enter: EnterStep): Promise<Reason | null> {
+async function replaceWorkers(cluster: UpgradeContext, enter: EnterStep): Promise<Reason | null> {
   const old = cluster.workers.processes;
   cluster.workers.onCut = (node, text) => {
     if (cluster.upgrade?.step === 'workers')
@@ -161,6 +163,6 @@ async function replaceWorkers(cluster: ClusterContext, enter: EnterStep): Promis
 }
 
 /** Resolves when the condition holds, or the cluster ends. */
-async function until(cluster: ClusterContext, isMet: () => boolean): Promise<void> {
+async function until(cluster: UpgradeContext, isMet: () => boolean): Promise<void> {
   while (!isEnding(cluster) && !isMet()) await sleep(operationTickMs);
 }

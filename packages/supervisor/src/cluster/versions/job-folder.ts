@@ -6,7 +6,7 @@ import type { AppProgram, AppVersion } from '../../base/desired-state.ts';
 import { badCommand } from '../../base/events.ts';
 import { isOtherFolder } from '../../base/files.ts';
 import { commandOf, fileOf, programOf } from '../../settings/releases.ts';
-import type { ClusterContext } from '../context.ts';
+import type { ClusterBasics } from '../context.ts';
 
 /** The folder in which a command of `--as-is` runs, and those that its words name or lead into. */
 const foldersOf = (command: string, cwd: string): readonly string[] =>
@@ -27,7 +27,7 @@ function worksInStartFolder(app: AppOptions, version: AppVersion): boolean {
  * does not say so. Throws LIMPET_BAD_COMMAND then. `isCwdImplied`: the program's `cwd` is only where the owner has typed the command.
  */
 export function refuseUnknownJobFolder(
-  { options: { app, job }, desired: { main } }: ClusterContext,
+  { options: { app, job }, desired: { main } }: ClusterBasics,
   { file, cwd, command, release }: AppProgram,
   isCwdImplied: boolean,
 ): void {

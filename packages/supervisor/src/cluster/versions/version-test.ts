@@ -8,17 +8,19 @@ import { removeTestCluster } from '../../run-directory/remove-test-cluster.ts';
 import { runDirectoryAt } from '../../run-directory/run-directory.ts';
 import { ownFile, programOf, readOwnVariables } from '../../settings/releases.ts';
 import { staticPlanOf } from '../../settings/static-plans.ts';
-import type { ClusterContext } from '../context.ts';
+import type { ClusterWith } from '../context.ts';
 import { ClusterUnderTest, type TestProgress } from './cluster-under-test.ts';
 
 // The supervisor's part of `limpet deploy --test`. It runs the version, and the command line runs the owner's command.
+
+export type VersionTestContext = ClusterWith<'operations' | 'port' | 'test' | 'startCluster'>;
 
 const loopback = '127.0.0.1';
 /** Nobody takes the processes of a test over, and nobody waits for its requests once it has ended. */
 const endMs = 100;
 
 /** Runs the version until `endTest`, or until the command that has asked for it is gone. */
-export function startTest(cluster: ClusterContext, version: AppVersion, callerGone: Promise<void>): void {
+export function startTest(cluster: VersionTestContext, version: AppVersion, callerGone: Promise<void>): void {
   const test = new ClusterUnderTest(cluster.startCluster, () => {
     prepareRunDirectory(cluster);
     return planTestCluster(cluster, version);
@@ -28,7 +30,7 @@ export function startTest(cluster: ClusterContext, version: AppVersion, callerGo
 }
 
 /** The tested worker has to take the same one of the app's servers for the site. With other keys, a shared store would take it for another app. */
-function prepareRunDirectory({ run }: ClusterContext): void {
+function prepareRunDirectory({ run }: VersionTestContext): void {
   removeTestCluster(run.path);
   mkdirSync(run.testCluster, { recursive: true, mode: 0o700 });
   const own = runDirectoryAt(run.testCluster);
@@ -36,7 +38,7 @@ function prepareRunDirectory({ run }: ClusterContext): void {
 }
 
 /** The site's own options, except those that would let the test meet users, or leave anything behind. */
-function planTestCluster({ options, run, port, desired }: ClusterContext, version: AppVersion): Config {
+function planTestCluster({ options, run, port, desired }: VersionTestContext, version: AppVersion): Config {
   const { app } = options;
   assert(app !== null, 'a cluster without an app refuses a test');
   const { name, nodes } = version;
@@ -70,14 +72,14 @@ function planTestCluster({ options, run, port, desired }: ClusterContext, versio
 }
 
 /** Throws LIMPET_BAD_COMMAND if there is none. */
-export function runningTest({ test }: ClusterContext): ClusterUnderTest {
+export function runningTest({ test }: ClusterWith<'test'>): ClusterUnderTest {
   if (test === null) throw badCommand('the test has ended, because the supervisor that began it is gone');
   return test;
 }
 
 /** Stops the tested version, and records the result. `commandFailure` is null if the owner's command has passed. */
 export async function endTest(
-  cluster: ClusterContext,
+  cluster: ClusterWith<'operations' | 'test'>,
   test: ClusterUnderTest,
   commandFailure: string | null,
 ): Promise<TestProgress> {
