@@ -16,7 +16,7 @@ const isRead = (flag: string, value: string): boolean => readers.get(flag)?.read
 
 /** The values after "such as", up to the first word that goes on with the sentence. */
 function examplesIn(text: string): readonly string[] {
-  const value = String.raw`(?:"[^"]+"|(?!(?:with|without|to|a|each)\b)[^\s{"]*[^\s,{"])`;
+  const value = String.raw`(?:"[^"]+"|(?!(?:with|without|separated|to|a|each)\b)[^\s{"]*[^\s,{"])`;
   const list = new RegExp(`such as (${value}(?:(?:,? or |, )${value})*)`).exec(text)?.[1] ?? '';
   return list.split(/,? or |, /).flatMap((one) => one.replace(/^"|"$/g, '') || []);
 }

@@ -110,7 +110,7 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<numb
   const taken = findFlagsTakenByNpm(call, process.env);
   if (taken.length > 0)
     screen.err(
-      `npm has taken ${taken.join(' and ')} for itself: put -- before the arguments, as in \`npm run ${name} -- ${taken[0]} …\``,
+      `npm has taken ${taken.join(' and ')} as its own option: put -- before the arguments, as in \`npm run ${name} -- ${taken[0]} …\``,
     );
   const invocation = { ...call, environment: process.env, folder: process.cwd(), screen };
   const target = await findTarget(call.command, invocation);

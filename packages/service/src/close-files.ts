@@ -31,7 +31,7 @@ export const hasPublicState = (name: string): boolean => isPublic(realOf(stateFo
 export const warnOfPublicState = (name: string): readonly string[] =>
   hasPublicState(name)
     ? [
-        `warning: all users can read ${stateFolderOf(name)}. To close the data of ${name}, run: limpet service install --service ${name}`,
+        `warning: all users can read ${stateFolderOf(name)}. To make the data of ${name} private, run: limpet service install --service ${name}`,
       ]
     : [];
 
@@ -93,7 +93,7 @@ export class ClosedFiles {
       } else if (isPublic(real))
         changes.say(printable(`warning: all users can read ${path}${this.#explain(real, isOwn, other)}`));
     }
-    if (closed.length > 0) changes.say(printable(`closed to other users: ${closed.join(', ')}`));
+    if (closed.length > 0) changes.say(printable(`made private: ${closed.join(', ')}`));
     asUser(account, () => {
       const modes = Object.fromEntries([...this.#byInstall].map((path) => [path, modeOf(join(folder, path))]));
       const list = closedListOf(this.#state);
@@ -110,7 +110,7 @@ export class ClosedFiles {
     const allowed = Number.parseInt(shown, 8) & otherBits;
     if ((allowed & 0o4) !== 0)
       this.#changes.say(
-        `warning: all users can read ${stateFolderOf(name)}. To close it, set StateDirectoryMode=0750 with systemctl edit ${name}`,
+        `warning: all users can read ${stateFolderOf(name)}. To make it private, set StateDirectoryMode=0750 with systemctl edit ${name}`,
       );
     const choose = ({ mode }: Stats) => ((mode & otherBits) === 0 ? null : { mode: mode & ~otherBits });
     return allowed === 0 && setAccess(this.#state, choose, this.#changes);
@@ -167,12 +167,12 @@ export class ClosedFiles {
   #explain(path: string, isOwn: boolean, other: Service | undefined): string {
     const { name } = this.#account;
     if (!isOwn)
-      return `. Limpet closes nothing outside the app's folder: let only the user ${name} read it, with chgrp and chmod`;
+      return `. Limpet does not change permissions outside the app's folder: use chgrp and chmod so that only the user ${name} can read it`;
     if (other !== undefined) return `, which the service ${other.name} uses too: give each service a copy of its own`;
     // Advice for root must not name a path that another user can turn into a link.
     if (findUntrusted(dirname(path)) !== null)
-      return `. Root changes nothing there: let its owner close it with chmod o=`;
+      return `. Limpet changes nothing there as root: have its owner make it private with chmod o=`;
     const rights = statOf(path)?.isDirectory() ? 'rwx' : 'r';
-    return `. Limpet cannot close it without locking out its group or the app. Run ${formatCommand(['setfacl', '-m', `u:${name}:${rights}`, path])}, and then the install again`;
+    return `. Limpet cannot make it private without locking out its group or the app. Run ${formatCommand(['setfacl', '-m', `u:${name}:${rights}`, path])}, and then the install again`;
   }
 }

@@ -122,7 +122,7 @@ export class OwnFiles {
       throw serviceError(`another user can change where ${plan.folder} leads: run the command in the real folder`);
     [this.#folder, this.#state] = [folder, realOf(stateFolderOf(plan.name)) ?? stateFolderOf(plan.name)];
     const linked = outermost(plan.writable ?? []).find((path) => hasLinkAbove(folder, path));
-    if (linked !== undefined) throw serviceError(`a folder above ${linked} is a link: name that folder instead`);
+    if (linked !== undefined) throw serviceError(`a folder above ${linked} is a symlink: name that folder instead`);
     this.#closed = new ClosedFiles(plan, account, changes, folder, this.#state);
   }
 
@@ -215,7 +215,7 @@ export class OwnFiles {
     const lacking = ignored.filter((path) => !isPart(path) && !all.some((one) => isInside(path, one)));
     if (lacking.length > 0)
       this.#changes.say(
-        `warning: git ignores ${listed(lacking)}, so a push does not bring that. If the app needs it, and the build does not make it, run: ${formatInstall(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
+        `warning: git ignores ${listed(lacking)}, so a push does not include it. If the app needs it, and the build does not create it, run: ${formatInstall(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
       );
     this.shared = paths.map((path) => ({ path, isFallback: !always.includes(path) }));
     this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...flagged];
@@ -257,7 +257,7 @@ export class OwnFiles {
         this.#changes.say(`moved ${printable(path)} back to ${this.#folder}, where the app cannot replace it`);
       else if (isRun)
         this.#changes.say(
-          `warning: the app can replace ${printable(own)}, which is a link. Read that file, and then run: ${this.#formatCopyBack(path)}`,
+          `warning: the app can replace ${printable(own)}, which is a symlink. Check that file, and then run: ${this.#formatCopyBack(path)}`,
         );
       return false;
     });
@@ -286,7 +286,7 @@ export class OwnFiles {
       this.#changes.say(`gave ${secretFile.path} to the user ${account.name}`);
     if (secret !== null && secretFile?.isConfirmed === false && !may(account, '-r', secret))
       this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read the secretFile of the configuration, which the app may have chosen. If you have made that file for this service, name it with --secret-file`,
+        `the user ${account.name} cannot read the secretFile of the configuration, which the app may have chosen. If you have created that file for this service, name it with --secret-file`,
       );
     const inner = findInnerServices(this.#folder);
     const closed = [
@@ -304,11 +304,11 @@ export class OwnFiles {
     const fixed = others.filter((path) => !exposed.includes(path));
     if (fixed.length > 0)
       this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read ${listed(fixed)}. Limpet opens no file that another group uses. If the app needs that, open it with chgrp and chmod, or with usermod -aG, and restart the service`,
+        `the user ${account.name} cannot read ${listed(fixed)}. Limpet does not change the permissions of a file that another group uses. If the app needs the file, grant access with chgrp and chmod, or with usermod -aG, and restart the service`,
       );
     if (exposed.length > 0)
       this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read ${listed(exposed)}. Another user may have put a link to any file there, so Limpet does not open that. If the app needs it, ${this.#copyAdvice}`,
+        `the user ${account.name} cannot read ${listed(exposed)}. Another user may have put a symlink to any file there, so Limpet does not grant access. If the app needs it, ${this.#copyAdvice}`,
       );
     return opened.size > 0;
   }
@@ -394,7 +394,7 @@ export class OwnFiles {
       });
       if (this.#needsLinkInAppFolder(one.path)) linkInAppFolder(own, home, changes);
       if (!this.#plan.hasReleases && copy !== 'stays')
-        changes.say(`moved ${one.path} to ${home}, and left a link in its place`);
+        changes.say(`moved ${one.path} to ${home}, and left a symlink in its place`);
     }
     this.#asUser(() => changes.onCommit(() => removeEmptyLeft(this.#state, files.asideOf(this.#folder, '.'))));
     this.#asUser(() => this.#report());
@@ -411,7 +411,7 @@ export class OwnFiles {
     const isRootsChoice = real !== null && (untrusted === null || untrusted.path === real);
     return printable(
       isRootsChoice
-        ? `the app cannot write ${path}, and Limpet does not give ${real} away. If that is the app's, run: ${formatCommand(['chown', '-hR', this.#account.name, real])}`
+        ? `the app cannot write ${path}, and Limpet does not change the owner of ${real}. If it belongs to the app, run: ${formatCommand(['chown', '-hR', this.#account.name, real])}`
         : `the app cannot write ${path}, and another user may have chosen where that leads. If the app needs it, ${this.#copyAdvice}`,
     );
   }

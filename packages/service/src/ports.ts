@@ -98,12 +98,12 @@ export async function assertPortsAreFree(
       ? "put a proxy in front in place of --domain, as in Limpet's docs/reverse-proxy.md"
       : `choose another ${flag}`;
     const stop = isFixed
-      ? `stop it for good, as with systemctl disable --now caddy (ss -ltnp sport = ${portOf(address)} names it)`
+      ? `stop and disable it, as with systemctl disable --now caddy (ss -ltnp sport = ${portOf(address)} names it)`
       : 'stop it';
     if (other !== undefined) problems.push(`${address} belongs to the service ${other.name}: ${remedy}`);
     else if (isOuter && services.some((one) => one.front !== undefined && addressesOfSocket(one.name).length > 0))
       problems.push(
-        `${address} belongs to the front of this machine's sites: give --domain, or choose another ${flag}`,
+        `${address} belongs to the front of this machine's sites: pass --domain, or choose another ${flag}`,
       );
     else if (!mayBeOwn && (await isInUse(address)))
       problems.push(`another program listens on ${address}: ${stop}, or ${remedy}`);

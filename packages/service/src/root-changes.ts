@@ -50,7 +50,7 @@ function atName(path: string, act: (name: string) => unknown): void {
     act(join(folder, basename(path)));
     return true;
   });
-  if (!isDone) throw serviceError(`${dirname(path)} is missing, or a link: make it a real folder`);
+  if (!isDone) throw serviceError(`${dirname(path)} is missing, or is a symlink: make it a real folder`);
 }
 
 /** The path without links. Null if it is missing, or if another user's link leads to what is not that user's. */
@@ -145,7 +145,7 @@ export function handOver(from: string, to: string, account: Account, changes: Ch
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
     copyOver(from, to, account, changes);
   }
-  if (statOf(from) !== undefined) throw serviceError(`${dirname(to)} is a link: replace it with a real folder`);
+  if (statOf(from) !== undefined) throw serviceError(`${dirname(to)} is a symlink: replace it with a real folder`);
 }
 
 /** For another file system. The user copies, and the original stays until the install has succeeded. */

@@ -125,7 +125,7 @@ export class SharedFiles {
     const { state, folder, current } = this.#places;
     const home = this.homeOf(path);
     if (hasLinkAbove(state, join('shared', path)))
-      throw serviceError(`a folder above ${home} is a link: replace it with a real folder`);
+      throw serviceError(`a folder above ${home} is a symlink: replace it with a real folder`);
     const releases = this.findUnlinked(shared);
     this.#makeFoldersAbove(path);
     if (appCopy === 'stays') this.#linkToAppFolder(path);

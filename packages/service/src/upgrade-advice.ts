@@ -35,7 +35,7 @@ export function adviseInstall({ running, command, service }: UpgradeFacts): stri
     return `${versions}. ${step}, and then run: limpet upgrade`;
   }
   return service.hasOtherNode && isNewer(command.node, running.node)
-    ? `${name} runs Node ${running.node}, and this command runs Node ${command.node}. To give the service this Node, run in ${folder}: ${service.usesMachineLimpet ? '' : 'npx '}limpet service install`
+    ? `${name} runs Node ${running.node}, and this command runs Node ${command.node}. To run the service with this Node, run in ${folder}: ${service.usesMachineLimpet ? '' : 'npx '}limpet service install`
     : null;
 }
 

@@ -138,7 +138,7 @@ test('with Redis, the dashboard names the store after a kill and recalls a deplo
   await expectFit(bank, 'transactions');
 
   const deploy = operate(cluster, 'deploy', demoApp).catch(String);
-  await expectText(page, '[aria-label=Versions]', 'watched for errors, on n2');
+  await expectText(page, '[aria-label=Versions]', 'monitored for errors, on n2');
   await press(page, 'recall v2');
   await press(page, 'Recall v2');
   expect(await deploy).toContain('v2 was rolled back');

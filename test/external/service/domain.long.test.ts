@@ -77,7 +77,7 @@ describe('before the first certificate', () => {
     expect(await host.run('find /etc/letsencrypt -name regr.json')).toBe('');
     const { stdout } = await answer('Y');
     expect(stdout.slice(stdout.indexOf('Terms of Service'))).not.toContain('\x1b[K');
-    expect(stdout).toMatch(/Account registered.*another program listens on \[::]:443: stop it for good/s);
+    expect(stdout).toMatch(/Account registered.*another program listens on \[::]:443: stop and disable it/s);
     await host.run('systemctl stop other');
     await expectSession('http://site.test/');
   });
@@ -85,7 +85,7 @@ describe('before the first certificate', () => {
   test('a silent address is only a warning, and the site is back after the order has failed', async () => {
     const { stdout, stderr } = await host.attempt('cd /srv/site\nnpx limpet service install --domain far.test');
     expect(stdout).toContain('warning: this machine gets no response from port 80 of far.test (192.0.2.2)');
-    expect(stderr).toMatch(/certbot has got no certificate for far\.test.*site serves as before/s);
+    expect(stderr).toMatch(/certbot could not get a certificate for far\.test.*site serves as before/s);
     await expectSession('http://site.test/');
   });
 

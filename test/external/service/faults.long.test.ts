@@ -34,7 +34,7 @@ describe('limpet service install', () => {
     ['install app.mjs --git', '--git needs git', 1],
     ['install /srv/shop/app.mjs --git', 'name the app relative to this one', 2],
     ['uninstall shop', 'takes only --service', 2],
-    ['uninstall --name shop', 'no such service', 1],
+    ['uninstall --name shop', 'not created such a service', 1],
   ])('says what is wrong with "service %s"', async (words, reason, exitCode) => {
     expect(await host.refusal(`node_modules/.bin/limpet service ${words}`, exitCode)).toContain(reason);
   });

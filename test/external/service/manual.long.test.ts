@@ -188,10 +188,10 @@ describe('a new machine with Caddy', () => {
   test('keeps a push while it is stopped or cannot start, and serves it afterwards', async () => {
     await host.run('systemctl stop shop');
     await inWork('echo \'throw new Error("no database");\' >app.mjs\ngit commit -qam broken');
-    expect(await push()).toMatch(/is not tested.*is served from the next start on/s);
+    expect(await push()).toMatch(/is not tested.*served from the next start/s);
     expect((await host.attempt('systemctl start shop')).code).toBe(1);
     await commit('third');
-    expect(await push()).toContain('is served from the next start on');
+    expect(await push()).toContain('served from the next start');
     await host.until('systemctl is-active shop');
     expect(await visit(host)).toBe('third 7');
   });
@@ -206,7 +206,7 @@ describe('a new machine with Caddy', () => {
       `npm pkg set scripts.build="${raise} node_modules/limpet/package.json node_modules/limpet/packages/limpet/bundle/*.js"`,
     );
     await commit('fourth');
-    expect(await push()).toContain('is served from the next start on');
+    expect(await push()).toContain('served from the next start');
     expect(await visit(host)).toBe('third 8');
     expect((await host.attempt(upgrade)).stderr).toMatch(/cannot work with.*systemctl\s+restart/s);
     await host.underLoad(site, () => host.run(restart));
@@ -267,7 +267,7 @@ describe('a service of 0.9.0, behind Caddy', () => {
     await host.run('apt-get install -y certbot');
     await startAuthority(host);
     const early = await host.attempt(`${acceptTerms}\n${leaveCaddy.split('\n')[1]}`);
-    expect([early.stderr, await visit(host)]).toEqual([expect.stringContaining('stop it for good'), 'visit 3']);
+    expect([early.stderr, await visit(host)]).toEqual([expect.stringContaining('stop and disable it'), 'visit 3']);
     expect(await host.run(leaveCaddy)).toContain(`shop serves on ${site}`);
     expect(await visit(host)).toBe('visit 4');
     await host.run(backToCaddy);

@@ -198,13 +198,15 @@ describe('a push with --migrate', () => {
     const second = app.push(change('e'));
     await findHook();
     await host.run('rm /run/hold');
-    expect(await second).toMatch(/still runs, and this push waits.*kill \d+.*Applying shelf\.e.*serves all users/s);
+    expect(await second).toMatch(
+      /is still running, and this push waits.*kill \d+.*Applying shelf\.e.*serves all users/s,
+    );
     expect(await app.get('/')).toBe('e: a b c d e t');
   });
 
   test('migrates while the service is stopped', async () => {
     await host.run('systemctl stop books');
-    expect(await app.push(change('f'))).toMatch(/Applying shelf\.f.*from the next start on/s);
+    expect(await app.push(change('f'))).toMatch(/Applying shelf\.f.*served from the next start/s);
     await host.run('systemctl start books');
     expect(await app.get('/')).toBe('f: a b c d e f t');
   });

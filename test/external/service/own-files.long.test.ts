@@ -150,9 +150,9 @@ describe('the data and the secrets of a service', () => {
     expect(await readableBy('nobody')).toBe(files.join('\n'));
 
     const upgraded = await app.run(`npm install /srv/shop/${tarballName}\nnpx limpet upgrade`);
-    expect(upgraded.replace(/\s+/g, ' ')).toContain('all users can read /var/lib/diary. To close');
+    expect(upgraded.replace(/\s+/g, ' ')).toContain('all users can read /var/lib/diary. To make');
     const output = await app.run('npx limpet service install');
-    expect(/closed to other users: (.*)/.exec(output)?.[1]?.split(', ').sort()).toEqual([
+    expect(/made private: (.*)/.exec(output)?.[1]?.split(', ').sort()).toEqual([
       '.env',
       '.env.committed',
       '/var/lib/diary',
@@ -160,7 +160,7 @@ describe('the data and the secrets of a service', () => {
       'limpet.config.yaml',
       'uploads',
     ]);
-    expect(output).toContain('warning: all users can read /etc/diary.env. Limpet closes nothing outside');
+    expect(output).toContain('warning: all users can read /etc/diary.env. Limpet does not change permissions outside');
     expect(output).toMatch(/all users can read \/srv\/diary\/team\.env.*setfacl -m u:diary:r /);
     expect(await app.run('stat -c %a:%G /etc/diary.env team.env')).toBe('644:root\n644:team');
     await host.run('systemctl restart diary');
@@ -176,7 +176,7 @@ describe('the data and the secrets of a service', () => {
   test('stay closed after a push, which still updates the committed env and configuration files', async () => {
     await app.run('rm team.env\nlimpet service uninstall');
     await app.run(`${app.install} --writable uploads --writable shop.db --git`);
-    expect(await app.run('limpet service install')).not.toContain('closed to other users');
+    expect(await app.run('limpet service install')).not.toContain('made private');
     const shared = await host.run('cat /var/lib/diary/shared.txt');
     expect(shared.split('\n').sort()).toEqual(['.env', '?limpet.config.yaml', 'inner/.env', 'shop.db', 'uploads']);
     await app.push('echo A=2 >.env.committed\necho "idle: 2h" >limpet.config.yaml');

@@ -108,7 +108,10 @@ describe.each(yarns)('Vite with $title', ({ name, port }) => {
   test('gets its variables and the development dependencies of a nested install while it is stopped', async () => {
     await host.run(`systemctl stop ${name}`);
     const nested = `npm pkg set scripts.build='rm -r node_modules && yarn install && vite build'\n${release('four')}`;
-    expect(await push(name, nested)).toEqual({ code: 0, output: expect.stringContaining('from the next start on') });
+    expect(await push(name, nested)).toEqual({
+      code: 0,
+      output: expect.stringContaining('served from the next start'),
+    });
     await host.run(`systemctl start ${name}`);
     expect(await app.get('/')).toMatch(/four.{1,3}from-the-server/);
     await app.run('limpet rollback --previous');

@@ -300,7 +300,9 @@ describe('an app in a clone on another file system than /var', () => {
     await host.run(`test -S ${state}/repo.git/limpet-push.sock`);
     const submodule = `git init -q theme\n${git} -C theme commit -q --allow-empty -m a`;
     const output = await app.push(`${submodule}\necho 'version https://git-lfs.github.com/spec/v1' >film.mp4`);
-    expect(output).toMatch(/submodules are empty.*: theme\..*Git LFS for these files: film\.mp4\..*serves all users/s);
+    expect(output).toMatch(
+      /submodules are empty.*: theme\..*Git LFS pointers for these files: film\.mp4\..*serves all users/s,
+    );
   });
 
   test('refuses a release without Limpet', async () => {
@@ -341,7 +343,7 @@ describe('a service of 4.0.0 whose pushes get a test', () => {
     await push('first');
     await app.run(upgrade);
     await host.underLoad(url, async () => {
-      expect(await app.run(back)).toContain('is taken back: the release 0-installed serves');
+      expect(await app.run(back)).toContain('is rolled back: the release 0-installed serves');
     });
     expect(await app.get('/checkout')).toContain('Cannot GET');
     expect(await app.push('cp /srv/tested/{new.tgz,package*.json} .')).toContain('serves all users');
@@ -355,9 +357,9 @@ describe('a service of 4.0.0 whose pushes get a test', () => {
       expect(await push('good')).toContain(`as tested in ${await current()}`);
       expect(await push('broken', 500)).toContain('Nothing was deployed: the test has failed');
       expect(await app.get('/checkout')).toBe('good');
-      expect(await app.run(back)).toContain(`is taken back: commit ${commit} (change) serves`);
+      expect(await app.run(back)).toContain(`is rolled back: commit ${commit} (change) serves`);
       const fromRootsHome = `cd ~\n${back} --run-dir ${state}/limpet`;
-      expect(await host.run(fromRootsHome)).toContain(`already: commit ${commit} (change) serves`);
+      expect(await host.run(fromRootsHome)).toContain(`already rolled back: commit ${commit} (change) serves`);
       expect(await app.get('/checkout')).toBe('first');
     });
     expect(await host.run(`find ${state} -user root`)).toBe('');
@@ -374,8 +376,8 @@ describe('a service of 4.0.0 whose pushes get a test', () => {
 
   test('keeps the test over another install, and refuses settings under which no push could be tested', async () => {
     await app.run(`${app.install} --nodes 2 --test-timeout 2s`);
-    expect(await push('slow', 200, 'sleep 600')).toContain('did not end within 2s');
-    expect(await app.refusal('limpet service install --nodes 1', 2)).toContain('accept that with --keep-old');
+    expect(await push('slow', 200, 'sleep 600')).toContain('did not finish within 2s');
+    expect(await app.refusal('limpet service install --nodes 1', 2)).toContain('accept the risk with --keep-old');
     expect(await app.refusal("limpet service install --test ''", 2)).toContain('--test needs a command');
   });
 
@@ -409,7 +411,7 @@ describe('a running service of 0.9.0 whose pushes have a test', () => {
     );
     await app.run(upgrade);
     expect(await app.get('/')).toBe('visit 1');
-    expect(await app.push('cp /srv/kept/{new.tgz,package*.json} .')).toContain('is served from the next start on');
+    expect(await app.push('cp /srv/kept/{new.tgz,package*.json} .')).toContain('served from the next start');
     await app.run('systemctl restart kept');
     expect(await app.get('/')).toBe('visit 2');
     const runningRelease = await app.run(`node -p "require('/var/lib/kept/limpet/cluster.json').release.version"`);

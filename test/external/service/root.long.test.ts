@@ -165,7 +165,7 @@ describe.each([
     expect(await app.get('/')).toBe('visit 1');
     await app.run(`npm install /srv/shop/${tarballName}`);
     const upgrade = `cp /srv/shop/${tarballName} limpet.tgz\nrm package-lock.json\nnpm pkg set dependencies.limpet=file:limpet.tgz\nnpm install --package-lock-only`;
-    expect(await app.push(upgrade)).toMatch(/serves all users|is served from the next start on/);
+    expect(await app.push(upgrade)).toMatch(/serves all users|served from the next start/);
     await app.run(`systemctl restart ${name}\nnpx limpet service install`);
     expect(await app.get('/')).toBe('visit 2');
     expect(await app.run("stat -c '%U %F' .env limpet.config.mjs")).toBe('root regular file\nroot regular file');

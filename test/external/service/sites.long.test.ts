@@ -61,7 +61,7 @@ describe('services without a front', () => {
   test("an app that names its file in its configuration gets a service and ports of its own, beside a stopped one's", async () => {
     await host.run(`${install('shop', 'app.mjs --adopt-sessions on')}\nsystemctl stop shop`);
     const record = await host.run('cat /etc/limpet/shop.service.json');
-    expect(await host.refusal('cd /srv/news\nlimpet service uninstall')).toContain('no such service');
+    expect(await host.refusal('cd /srv/news\nlimpet service uninstall')).toContain('not created such a service');
     expect(await host.refusal('cd /srv/news\nlimpet service install --idle 1h', 2)).toContain('needs a file');
     await host.run(
       'systemctl start shop\nmkdir -p config /srv/node_modules/limpet\necho {} >config/limpet.config.yaml',
@@ -169,7 +169,7 @@ describe('the second site', () => {
 
   test('gives the first its ports back if the front does not start', async () => {
     host.write('/etc/systemd/system/limpet-front.service.d/fail.conf', '[Service]\nExecStartPre=/bin/false\n');
-    expect(await host.refusal(installWiki)).toMatch(/the front does not take.*shop serves as before/s);
+    expect(await host.refusal(installWiki)).toMatch(/the front does not accept.*shop serves as before/s);
     await host.run('rm -r /etc/systemd/system/limpet-front.service.d\n! ls /etc/systemd/system/{wiki,limpet-front}.*');
     await expectSession();
   });
@@ -181,7 +181,7 @@ describe('the second site', () => {
     await host.run(
       `cd /srv/wiki\nsystemd-run --unit second --same-dir -p KillMode=process -p StandardOutput=file:/run/said node_modules/.bin/limpet service install app.mjs --domain wiki.test`,
     );
-    await host.until("grep 'To end that run: limpet kill export --service shop' /run/said");
+    await host.until("grep 'To abort that run: limpet kill export --service shop' /run/said");
     expect(await host.run('cat /run/said')).toContain('the restart will end those in its memory');
     await host.until('limpet status --json | grep isDrained');
     await host.run('systemctl kill --kill-whom main -s KILL second');

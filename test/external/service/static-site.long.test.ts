@@ -77,9 +77,9 @@ describe('a site of files alone', () => {
   test('goes back to the previous release, and stays there after a restart', async () => {
     expect(await push('blog', 'mv moved pages\nprintf three >pages/index.html')).not.toContain('exited');
     expect(await curl('https://blog.test/')).toBe('three');
-    expect(await host.run('limpet rollback --previous --service blog')).toMatch(/taken back: commit .* serves\./);
+    expect(await host.run('limpet rollback --previous --service blog')).toMatch(/rolled back: commit .* serves\./);
     expect(await curl('https://blog.test/')).toBe('two');
-    expect(await host.run('limpet rollback --previous --service blog')).toContain('taken back already');
+    expect(await host.run('limpet rollback --previous --service blog')).toContain('already rolled back');
     await host.run('systemctl restart blog');
     expect(await curl('https://blog.test/')).toBe('two');
   });

@@ -130,7 +130,7 @@ describe('a service of 1.0.0 with --domain, and without --nodes', () => {
     await upgrade('wiki');
     await wiki.run(installNew);
     const output = (await upgrade('wiki')).replace(/\s+/g, ' ');
-    expect(output).toMatch(/replacing the supervisor warning: wiki goes on adopting.*--adopt-sessions on/);
+    expect(output).toMatch(/replacing the supervisor warning: wiki keeps adopting.*--adopt-sessions on/);
     expect(output).toMatch(/next start or reload changes --nodes from 4 to 1.*limpet service install --nodes 4/);
     expect([await countNodes(), await visit()]).toEqual([4, 'visit 2']);
   });
@@ -406,18 +406,18 @@ describe('an upgrade that cannot go on', () => {
     const balancer = '/srv/blog/node_modules/limpet/packages/limpet/bundle/balancer-main.js';
     await host.underLoad('http://127.0.0.1:8130/', async () => {
       host.write('/srv/blog/limpet.config.json', '{ "adminPort": 8130 }');
-      expect(await failure()).toMatch(/the new supervisor does not start.*8130.*go on serving/);
+      expect(await failure()).toMatch(/the new supervisor does not start.*8130.*keep serving/);
       host.write('/srv/blog/limpet.config.json', '{}');
       await host.until('systemctl is-active blog');
 
       await host.run(`cp ${balancer} /srv/balancer\necho 'throw new Error("half installed")' >${balancer}`);
-      expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*go on serving/);
+      expect(await failure()).toMatch(/a new b1 does not start: Error: half installed.*keep serving/);
       expect(await host.run(`cp /srv/balancer ${balancer}\nlimpet status`)).toMatch(
         /has stopped.*still runs Limpet 4\.0\.0/s,
       );
 
       await blog.run(`cp app.mjs /srv/blog.mjs\necho 'throw new Error("built for another Node")' >app.mjs`);
-      expect(await failure()).toMatch(/does not start: Error: built for another Node.*go on serving/);
+      expect(await failure()).toMatch(/does not start: Error: built for another Node.*keep serving/);
     });
     await expectSession();
   });

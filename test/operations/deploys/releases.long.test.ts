@@ -81,7 +81,7 @@ describe('release folders', () => {
       git init --bare ${site}/repo.git && git remote add production ${site}/repo.git
       install ${repository}docs/deploy/pre-receive ${site}/repo.git/hooks/`);
     await commit('first');
-    expect(await commit('one')).toContain('is served from the next start on');
+    expect(await commit('one')).toContain('served from the next start');
 
     const current = join(site, 'current');
     const first = realpathSync(current);

@@ -23,7 +23,7 @@ test('takes one step until there are sessions, then finds assets in both version
 
   const inOneStep = deploy();
   await waitUntil(async () => (await get('/no-cookies')) === '200 2');
-  expect(await operate(cluster, 'status')).toContain('v2 has all users of v1, and is watched for errors');
+  expect(await operate(cluster, 'status')).toContain('v2 has all users of v1, and is being monitored for errors');
   expect(await operate(cluster, 'rollback')).toContain('v1 serves all users again');
   expect(await inOneStep).toMatchObject({ code: 1, stdout: expect.not.stringContaining('%') });
 

@@ -46,7 +46,7 @@ test.runIf(process.platform === 'linux')(
     expect(await states()).toEqual({ mail: 'running', backup: true, idle: true, off: true });
     await held.release();
     expect(await states()).toEqual({ mail: 'running', backup: 'waiting', idle: 'waiting', off: true });
-    expect(said).toEqual([expect.stringContaining('To end that run: limpet kill backup --service shop')]);
+    expect(said).toEqual([expect.stringContaining('To abort that run: limpet kill backup --service shop')]);
   },
   180_000,
 );

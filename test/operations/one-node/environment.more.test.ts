@@ -99,7 +99,7 @@ describe('a reload after a refused deploy', () => {
     const before = await pids();
     for (const name of Object.keys(files)) write(name, "throw new Error('KEY is missing');");
     await failDeploy();
-    expect(await operate(cluster, 'reload')).toContain('a reload loads no code');
+    expect(await operate(cluster, 'reload')).toContain('a reload does not load code');
     write('start.env', 'KEY=third');
     for (const [name, text] of Object.entries(files)) {
       await failReload();

@@ -26,7 +26,10 @@ describe('limpet rollback --previous', () => {
     expect(JSON.parse(stdout)).toEqual({ done: true, commit, release: one, isServing: true, isChanged: true });
     expect((await limpet('rollback')).stderr).toMatch(/no old version is kept: deploy its file/);
     const again = await limpet(...back);
-    expect(again).toMatchObject({ code: 0, stdout: expect.stringContaining(`already: commit ${commit} (one) serves`) });
+    expect(again).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining(`already rolled back: commit ${commit} (one) serves`),
+    });
     expect([await served(), realpathSync(at('current'))]).toEqual(['one', one]);
   });
 
@@ -40,7 +43,7 @@ describe('limpet rollback --previous', () => {
 
     await pushRelease('four');
     await limpet('rollback');
-    expect((await limpet(...back)).stdout).toMatch(/^The last push is taken back: .*\(one\) serves/);
+    expect((await limpet(...back)).stdout).toMatch(/^The last push is rolled back: .*\(one\) serves/);
     expect(realpathSync(at('current'))).toBe(one);
 
     await pushRelease('five');
@@ -67,7 +70,7 @@ describe('limpet rollback --previous', () => {
     rmSync(at('current/orders.db'));
     symlinkSync(at('shared/orders.db'), at('current/orders.db'));
     const { stdout } = await limpet(...back, '--leave=my notes.txt');
-    expect(stdout).toContain('while one process ended and the next one started');
+    expect(stdout).toContain('while one process stopped and the next one started');
     expect(stdout).toContain(`stay in ${three}, and are not carried over: my notes.txt`);
     expect(await served()).toBe('two');
     await pushRelease('four');

@@ -5,7 +5,7 @@ import { makeSite, write } from './push-site.ts';
 
 /* Pushes to a site without a cluster, where each release is only installed. The test writes what an app would write. */
 
-const installed = 'is served from the next start on';
+const installed = 'served from the next start';
 
 describe('a push', () => {
   test('can be repeated after it has failed, and names the files that git does not bring', async () => {

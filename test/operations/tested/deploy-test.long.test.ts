@@ -123,7 +123,7 @@ describe('limpet deploy --test', () => {
     const unstarted = await limpet(cluster, 'deploy', 'bad.mjs', '--test', 'true');
     expect(unstarted).toMatchObject(failure('it does not start: Error: no database'));
     const endless = await limpet(cluster, 'deploy', '--test', "trap '' TERM; sleep 999", '--test-timeout', '1s');
-    expect(endless).toMatchObject(failure('did not end within 1s'));
+    expect(endless).toMatchObject(failure('did not finish within 1s'));
   });
 
   test('names the status of --ready-path, and no migration', async () => {

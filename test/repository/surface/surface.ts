@@ -20,7 +20,7 @@ function describeCommands(): readonly string[] {
       ...[...knownFlags(command)].map(([flag, kind]) => `${command.name} ${flag}: ${kind}`),
       // A flag of one command has its default only in its help.
       ...command.flags.flatMap(({ flag, means }) => {
-        const stated = /Default: ([^.,]+)|(\w+) \(default\)|(\w+) unless given/.exec(means);
+        const stated = /Default: ([^.,]+)|(\w+) \(default\)/.exec(means);
         return stated === null ? [] : [`${command.name} ${flag} = ${stated.slice(1).join('')}`];
       }),
     ];

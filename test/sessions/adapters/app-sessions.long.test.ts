@@ -180,6 +180,6 @@ describe('an adopted session without a lifetime', () => {
     await count(crawler);
     for (let visitor = 0; visitor < 60; visitor++) expect(await count(new Client(cluster.url))).toBe(1);
     expect([await count(remembered), await count(regular), await count(crawler)]).toEqual([3, 3, 1]);
-    await waitUntil(async () => /ended to make room: [1-9]/.test(await operate(cluster, 'status')));
+    await waitUntil(async () => /evicted to make room: [1-9]/.test(await operate(cluster, 'status')));
   });
 });

@@ -201,7 +201,7 @@ describe('a start script', () => {
   });
 
   test.each([
-    ['npm start', 'call each other without an end'],
+    ['npm start', 'call each other in an endless loop'],
     ['limpet start app.js', 'it starts Limpet itself'],
     ['node app.js || true', 'only a shell can run'],
     ['node "$(ls)"', 'only a shell can run'],

@@ -181,7 +181,7 @@ class CommandResolver {
 
   #command([word, ...args]: Words): AppCommand {
     if (word === undefined) throw this.#refuse('it names no program');
-    if (++this.#commands > commandsMax) throw this.#refuse('its scripts call each other without an end');
+    if (++this.#commands > commandsMax) throw this.#refuse('its scripts call each other in an endless loop');
     if (assignmentPattern.test(word)) {
       this.#assign(word);
       return this.#command(args);

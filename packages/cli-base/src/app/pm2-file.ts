@@ -188,7 +188,7 @@ class Pm2App {
   /** What a job does differently. */
   get jobNotes(): readonly string[] {
     const name = this.read('name') ?? this.#script;
-    const many = `${name} has instances, but a job is one process. For more, give its line several times, each with a name: 'a: …', 'b: …'.`;
+    const many = `${name} has instances, but a job is one process. To run more, repeat its line with a different name each time: 'a: …', 'b: …'.`;
     const once = `${name} has autorestart: false, but a job without a schedule is always started again. To run it once, use limpet run.`;
     const computed = `The file computes autorestart for ${name}. If it is false, begin that job with the schedule of cron_restart.`;
     const restarts = this.#isOn('autorestart', true);
@@ -259,16 +259,18 @@ export function explainPm2File(file: string, folder: string): string | null {
       ? lasting.map((app) => `  ${app.translate()}`)
       : [`  ${first.translate(scheduled.flatMap(flagOf))}`]),
     ...(lasting.some(({ isAsIs }) => isAsIs) ? ['With --as-is, have the command listen on 127.0.0.1:$PORT.'] : []),
-    ...(/\benv\w*["']?\s*:/.test(text) ? ['Put the variables of env into a file, and name that with --env-file.'] : []),
+    ...(/\benv\w*["']?\s*:/.test(text)
+      ? ['Put the variables from env in a file, and pass that file to --env-file.']
+      : []),
     ...(hasSeveral
       ? [
           'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
-          "An app that does not listen, such as a queue's worker, is a job. Add its line from these to the site's command instead:",
+          "An app that does not listen, such as a queue worker, is a job. Add the matching line below to the site's command instead:",
           ...apps.map((app) => `  ${formatCommand([...flagOf(app), ...killSignal])}`),
         ]
       : []),
     ...(hasSeveral ? apps : scheduled).flatMap(({ jobNotes }) => jobNotes),
   ];
-  const gaps = lines.some((line) => /<\w+>/.test(line)) ? ['Fill in what stands between < and >.'] : [];
+  const gaps = lines.some((line) => /<\w+>/.test(line)) ? ['Fill in the placeholders between < and >.'] : [];
   return [...lines, ...gaps, 'The other settings are in docs/migration.md#from-pm2'].join('\n');
 }

@@ -20,7 +20,7 @@ export interface TestCommand {
   readonly timeoutMs: number;
 }
 
-export const testTimeoutFlag = flag('--test-timeout <time>', "Time limit of the test's command. Default: 10m.");
+export const testTimeoutFlag = flag('--test-timeout <time>', 'Time limit for the test command. Default: 10m.');
 
 /** Undefined without `--test`. Throws LIMPET_USAGE. */
 export function readTestCommand(call: Invocation): TestCommand | undefined {

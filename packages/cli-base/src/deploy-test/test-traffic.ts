@@ -41,14 +41,14 @@ export class TestTraffic {
   adviseQuotes(command: string): readonly string[] {
     if (this.#requests > 0 || command.includes('BASE_URL')) return [];
     return [
-      'If you have written $BASE_URL in double quotes, your shell has replaced it too early: put the command in single quotes',
+      'If you have written $BASE_URL in double quotes, your shell has expanded it too early: put the command in single quotes',
     ];
   }
 
   /** Why a command that has passed says little about the version, or null. */
   findDoubt(name: string): string | null {
     if (this.#requests === 0)
-      return `the test has sent no request to ${name}, so it has tried none of its pages. The command has to take the address from BASE_URL`;
+      return `the test has sent no request to ${name}, so it has tried none of its pages. The command must read the address from BASE_URL`;
     const statuses = [...this.#statuses.keys()];
     if (statuses.length === 0 || statuses.some((status) => !redirectStatuses.includes(status))) return null;
     return `${name} has responded to the test only with redirects, so the test has seen none of its pages. Follow them, as curl -L does, or request another path`;

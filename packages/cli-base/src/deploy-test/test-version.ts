@@ -90,7 +90,11 @@ async function runTest(ask: Ask, target: TestTarget, { runner, timeoutMs }: Owne
       const result = progress.failure === null ? await Promise.race([ended, sleep(pollMs, null)]) : progress;
       if (result !== null) return { failure: result.failure, output, traffic };
     }
-    return { failure: `the command did not end within ${formatDuration(timeoutMs)} (--test-timeout)`, output, traffic };
+    return {
+      failure: `the command did not finish within ${formatDuration(timeoutMs)} (--test-timeout)`,
+      output,
+      traffic,
+    };
   } finally {
     runner.destroy();
     close();

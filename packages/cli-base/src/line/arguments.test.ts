@@ -60,7 +60,7 @@ test('reports every mistake', () => {
 test.each(['--domain', '--drop-domain'])('names the command that takes %s, and skips the name after it', (flag) => {
   expect(parse('app.mjs', flag, 'shop.example')).toMatchObject({
     words: ['app.mjs'],
-    problems: [expect.stringContaining(`unknown option ${flag}: only \`limpet service install\` takes it`)],
+    problems: [expect.stringContaining(`unknown option ${flag}: only \`limpet service install\` accepts it`)],
   });
 });
 

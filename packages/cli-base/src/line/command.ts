@@ -56,13 +56,13 @@ export function flag(usage: string, means: string, kind: 'value' | 'values' | 'f
   return { flag: name, kind: placeholder === '' ? 'switch' : kind, placeholder, means };
 }
 
-export const jsonFlag = flag('--json', 'JSON instead of text.');
+export const jsonFlag = flag('--json', 'Prints JSON instead of text.');
 
 /** Options of the commands that only talk to a running cluster. */
 export const clientOptions: readonly OptionName[] = ['runDir', 'config'];
 
 /** Every command that finds its cluster or its service takes it. The service's own Limpet never gets it, and so may be older. */
-export const serviceFlag = flag('--service <name>', 'The service that is meant, from any folder.');
+export const serviceFlag = flag('--service <name>', 'Service to act on, from any folder.');
 
 export const takesService = ({ name, options: own }: Command): boolean =>
   own === clientOptions || name === 'check' || name === 'service';

@@ -65,17 +65,17 @@ export const sessionIdAdvice =
 export const versionFlags: readonly CommandFlag[] = [
   flag(
     '--cwd <folder>',
-    'Working directory of the version and its jobs. Default: that of limpet start. If that is inside a link such as current, each version works in its own release.',
+    'Working directory of the version and its jobs. Default: the same as for limpet start. If that directory is inside a symlink such as current, each version runs in its own release.',
   ),
   flag(
     '--env-file <file>',
-    'Environment file of the version; may be repeated. Its variables override those that limpet start was given.',
+    'Environment file of the version; may be repeated. Its variables override those passed to limpet start.',
     'values',
   ),
   flag('--name <name>', 'Name of the version, which the app finds in LIMPET_APP_VERSION. Default: v2, v3, …'),
   flag(
     '--errors <percent>',
-    'Rolls the version back if more than this share of its requests fail within ten seconds, out of at least twenty. On a quiet site, five failures during a deploy can be enough. Without this flag, a canary has no limit, and a deploy allows 5 % more than the old version fails.',
+    "Rolls the version back if more than this share of its requests fail within ten seconds, out of at least twenty. On a quiet site, five failures during a deploy can be enough. Without this flag, a canary has no limit, and a deploy allows the old version's error rate plus 5 percentage points.",
   ),
 ];
 
@@ -146,4 +146,4 @@ export function readNode(call: Invocation, advice = ''): string {
   return node ?? '';
 }
 
-export const noTrialFlag = flag('--no-trial', 'With one node: ends the old process without trying the new code first.');
+export const noTrialFlag = flag('--no-trial', 'With one node: skips the trial, which checks that the new code starts.');

@@ -20,7 +20,7 @@ export function formatHelp(groups: CommandGroups, version: string, columns: numb
       ...commands.flatMap(({ name, summary }) => formatEntry([name, summary], 14, width)),
     ]),
     '',
-    ...wrap('limpet <command> -h shows options and examples, limpet --version the version.', width, 0),
+    ...wrap('limpet <command> -h shows options and examples. limpet --version shows the version.', width, 0),
     ...wrap(
       'Begin with limpet start app.js, and in another terminal: limpet status, limpet kill n1, limpet stop.',
       width,

@@ -97,7 +97,7 @@ export async function runToCompletion<Q extends Query>(
     }
     const [step, start] =
       ending.length > 0
-        ? [`waiting for ${ending.join(' ')} to end (--kill-timeout)`, '']
+        ? [`waiting for ${ending.join(' ')} to exit (--kill-timeout)`, '']
         : [operation.describe(status), describeStart(status)];
     const key = operation.printsStepsOnce ? `${step} ${start === ''}` : step + start;
     if (!asJson && !printed.has(key) && performance.now() - printedAt >= printMs) {

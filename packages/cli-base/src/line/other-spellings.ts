@@ -38,9 +38,9 @@ const domainFlags = ['--domain', '--drop-domain'];
 const needless: Readonly<Record<string, string>> = {
   '--name': 'a cluster has no name, and commands find it by the folder in which it was started',
   '--no-daemon': 'Limpet always stays in the foreground',
-  '--update-env': 'new workers always get the present values of --env-file',
+  '--update-env': 'new workers always get the current values of --env-file',
   '--nostream': 'limpet logs follows the output only with -f',
-  '-9': 'limpet kill sends SIGKILL unless you give --signal',
+  '-9': 'limpet kill sends SIGKILL unless you pass --signal',
 };
 
 /** Whether the word after this unknown flag is its value. Undefined if the flag is none of those. */
@@ -61,7 +61,7 @@ export function adviseFlag(written: string, known: ReadonlyMap<string, unknown>)
   if (backgroundFlags.includes(written) && known.has('--nodes'))
     return ': Limpet stays in the foreground. To run it in the background, use `limpet service install`, or `nohup limpet start … &`';
   if (domainFlags.includes(written))
-    return ': only `limpet service install` takes it. With a certificate of your own, give --tls-cert and --tls-key to `limpet start`';
+    return ': only `limpet service install` accepts it. To use your own certificate, pass --tls-cert and --tls-key to `limpet start`';
   if (Object.hasOwn(needless, written)) return `: leave it out, because ${needless[written]}`;
   const own = findOwnFlag(written, known);
   return own === undefined ? didYouMean(written, known.keys()) : `: did you mean ${own}?`;

@@ -61,7 +61,9 @@ export class AppWatch {
       this.#last = this.#last.then(() => this.#restart(paths));
     };
     this.#files = watchFiles(options.appFile, options.settings, changed);
-    const cut = options.hasDrainTime ? '' : `, and cuts requests that still run after ${drainMs} ms (--drain-time)`;
+    const cut = options.hasDrainTime
+      ? ''
+      : `, and aborts requests that are still running after ${drainMs} ms (--drain-time)`;
     options.log(
       `watching ${this.#folder} (${count(this.#files.folders, 'folder')}) and the files that the app loads: a change restarts the nodes one by one${cut}`,
     );

@@ -99,7 +99,7 @@ export const canary = clientCommand({
   usage: 'canary <start|share|promote|recall|link|list> …',
   summary: 'shows a new version of the app to some of the users',
   about:
-    "start runs a second version beside the first and assigns a share of the new users to it. share changes that percentage; users already on the version stay there, even with 0. promote deploys the canary's code as a new main version, with the flags, the watch and the rollback of limpet deploy, and then ends the canary. recall moves the canary's users and their sessions back at once and stops the version's nodes. link prints a URL that moves the user who opens it, with the session, to a version or a node; --to home undoes that. --version-header and --version-cookie take precedence over the share. link and recall also accept versions of a pool, such as shop/v2, whose shares are set in the configuration.",
+    "start runs a second version (the canary) alongside the first, and sends it a share of the new users. share changes that percentage; users already on the version stay there, even with 0. promote deploys the canary's code as the new main version, with the same flags, monitoring and rollback as limpet deploy, and then stops the canary. recall moves the canary's users and their sessions back at once and stops the version's nodes. link prints a URL that moves the user who opens it, with the session, to a version or a node; --to home undoes that. --version-header and --version-cookie take precedence over the share. link and recall also accept versions of a pool, such as shop/v2, whose shares are set in the configuration.",
   words: [1, 3],
   wordName: 'start, share, promote, recall, link or list',
   flags: [

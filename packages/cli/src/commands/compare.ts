@@ -42,9 +42,9 @@ const numbers = {
 export const compare: Command = {
   name: 'compare',
   usage: "compare [file] [options] [-- the app's arguments]",
-  summary: 'shows what each way to keep sessions costs, and what it loses when nodes die',
+  summary: 'compares what session stores cost, and what they lose when nodes die',
   about:
-    'Runs the app (or a tiny one) under each store in turn, first under steady load, then while nodes are killed, and prints one table: requests per second, latency, processor time, memory, and how many requests, sessions and writes were lost.',
+    'Runs the app (or a tiny one) under each store in turn, first under steady load, then while nodes are killed, and prints one table: requests per second, latency, CPU time, memory, and how many requests, sessions and writes were lost.',
   words: [0, 1],
   wordName: 'a file',
   options: passedOn,
@@ -52,7 +52,7 @@ export const compare: Command = {
   flags: [
     ...describeNumbers(numbers),
     flag('--path <path>', 'Additional path of the app to GET in the same session; may be repeated.', 'values'),
-    flag('--only <rows>', `Rows to measure, with commas between them: ${rowNames.join(', ')}.`),
+    flag('--only <rows>', `Rows to measure, separated by commas: ${rowNames.join(', ')}.`),
     flag('--report <file>', 'Writes the report to this file as Markdown, and its chart beside it as SVG.'),
     jsonFlag,
   ],

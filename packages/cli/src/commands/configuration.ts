@@ -26,12 +26,12 @@ export const check: Command = {
   usage: 'check [file] [options]',
   summary: 'checks the settings, and prints those that you have set',
   about:
-    'Reads flags, environment, configuration file, certificates, keys and secrets as limpet start would, and reports every problem. Prints the settings that you have made, and where each comes from. Starts nothing, and does not ask a running cluster, whose settings may differ. If you name a file or command for the app, it is checked too.',
+    'Reads flags, environment, configuration file, certificates, keys and secrets as limpet start would, and reports every problem. Prints the settings that you have set, and where each one comes from. Starts nothing, and does not ask a running cluster, whose settings may differ. If you name a file or command for the app, it is checked too.',
   words: [0, Number.POSITIVE_INFINITY],
   wordName: 'a file',
   options: optionNames,
   commonOptions,
-  flags: [flag('--all', 'Also prints the options that have their default.'), jsonFlag],
+  flags: [flag('--all', 'Also prints the options that have their default value.'), jsonFlag],
   examples: [
     ['limpet check', 'the settings of this folder'],
     ['limpet check app.mjs --nodes auto --json', 'all settings that limpet start would use with these flags, as JSON'],

@@ -8,13 +8,13 @@ import { internalPrefix } from '@limpet/core';
 export const curl = clientCommand({
   name: 'curl',
   usage: 'curl <node> <path> [options]',
-  summary: 'sends a request to one node, whatever the balancer would choose',
+  summary: 'sends a request directly to one node, bypassing the balancer',
   about:
     "Sends a request to the app on one node and prints the response. It uses the node's own socket, which only the cluster's user can reach. Session changes are saved as for any request. A session that belongs to another node is refused.",
   words: [2, 2],
   wordName: 'a node and a path',
   flags: [
-    flag('-X <method>', 'The method: GET, or POST where there is data.'),
+    flag('-X <method>', 'The request method. Default: GET, or POST if there is a body.'),
     flag('-H "<name>: <value>"', 'A header; may be repeated.', 'values'),
     flag('-b <cookies>', 'Cookies: name=value; name=value.'),
     flag('-d <data>', 'The body, sent as a form unless -H sets a type.'),

@@ -13,20 +13,20 @@ type RolloutStage = NonNullable<NonNullable<Status['rollout']>['stage']>;
 const dayMs = 24 * 3_600_000;
 
 const waitRemedy =
-  "If all the app's data is in a database, limpet deploy --over 0s spares them that. It turns the watch for errors off, and an app that keeps data in files may lose changes with it";
+  "If all the app's data is in a database, limpet deploy --over 0s avoids this wait. It also turns off error monitoring, and can lose changes if the app keeps data in files";
 
 export const deploy = clientCommand({
   name: 'deploy',
   usage: 'deploy [<file>] [--test <command>] [--keep-old <time>] [--over <time>] [options]',
-  summary: 'replaces the running version of the app with a new one, under load',
+  summary: 'deploys a new version of the app while the site keeps serving',
   about:
-    'Starts the new version on new nodes, such as n5 to n8, moves the users to it, and watches it before it stops the old nodes. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With one node, new requests wait while the old process ends and the new one starts. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
+    'Starts the new version on new nodes, such as n5 to n8, moves the users to it, monitors it for errors, and then stops the old nodes. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. With one node, new requests wait while the old process stops and the new one starts. After you stop the cluster, limpet start runs the deployed version only with --keep-deploy.',
   words: [0, 1],
   wordName: 'the file of the new version',
   flags: [
     flag(
       '--test <command>',
-      'First starts the new version on a node that gets no users, and runs this shell command with the address of that node in BASE_URL. The deploy follows only if the command exits with 0. The tested version uses the live database.',
+      'First starts the new version on a node that gets no users, and runs this shell command with the address of that node in BASE_URL. The deploy continues only if the command exits with 0. The tested version uses the live database.',
     ),
     testTimeoutFlag,
     flag(
@@ -35,20 +35,20 @@ export const deploy = clientCommand({
     ),
     flag(
       '--over <time>',
-      'The time over which the sessions move, after which the new version is watched, usually for ten seconds. If Limpet keeps no sessions, and with --keep-old, it is the time of watching. With 0s, all users change over at once, and nothing is watched. Default: 30s. With one node, it allows a second process.',
+      'How long to take to move the sessions to the new version. Limpet then monitors that version for errors, usually for ten seconds. If Limpet stores no sessions, or with --keep-old, this flag sets the monitoring period instead. With 0s, all users switch at once, without monitoring. Default: 30s. With one node, passing this flag allows a second process.',
     ),
-    flag('--nodes <n>', 'How many nodes run it. Default: as many as run the present version.'),
+    flag('--nodes <n>', 'Number of nodes for the new version. Default: the current number.'),
     noTrialFlag,
     ...versionFlags,
     jsonFlag,
   ],
   examples: [
-    ['limpet deploy', "the running app's file, as it is now"],
-    ['limpet deploy dist/server.js', '30 to 40 seconds, with progress'],
-    ["limpet deploy new.js --test 'curl -fL $BASE_URL/'", 'deploys only if the new version serves its start page'],
-    ['limpet deploy current/app.js', 'the release behind a link'],
+    ['limpet deploy', "redeploys the running app's file as it is on disk now"],
+    ['limpet deploy dist/server.js', 'takes 30 to 40 seconds, and shows its progress'],
+    ["limpet deploy new.js --test 'curl -fL $BASE_URL/'", 'deploys only if the new version serves its home page'],
+    ['limpet deploy current/app.js', 'the release that a symlink points to'],
     ['limpet deploy "npm start"', 'a command, as with limpet start, in quotes'],
-    ['limpet deploy new.js --errors 1', 'rolls back above 1 % of failed requests'],
+    ['limpet deploy new.js --errors 1', 'rolls back if more than 1 % of requests fail'],
   ],
   run: (call) => runDeploy(call, null),
 });
@@ -134,15 +134,15 @@ function describeDeploy(status: Status, made: QueryResult<'deploy'>, isLog: bool
   if (rollout.from === made.name)
     return `${made.name} is rolled back: ${rollout.isOneStep ? `the users go to ${rollout.to}` : 'its nodes are stopping'}`;
   if (status.versions.some(({ name, keptUntilMs }) => name === rollout.from && keptUntilMs !== null))
-    return `${made.name} serves each page load, and is watched for errors`;
+    return `${made.name} serves each page load, and is being monitored for errors`;
   if (rollout.stage !== undefined) return describeStage(rollout.stage, rollout);
-  if (rollout.isOneStep && rollout.moved === 0) return `${made.name} starts, and then all users change over`;
+  if (rollout.isOneStep && rollout.moved === 0) return `${made.name} starts, and then all users switch to it`;
   const [ready, all] = [made.nodes.filter((node) => ring.includes(node)).length, count(made.nodes.length, 'node')];
   if (rollout.moved === 0) return isLog ? `${made.name} starts on ${all}` : `${made.name} starts: ${ready} of ${all}`;
   if (rollout.moved < 100)
     return `${isLog ? '' : `${rollout.moved} % of `}the sessions are moving to ${made.name}; users without a session move last`;
   return status.versions.some(({ name, nodes }) => name === rollout.from && nodes.length > 0)
-    ? `${made.name} serves all users, and is watched for errors`
+    ? `${made.name} serves all users, and is being monitored for errors`
     : `stopping the nodes of ${rollout.from}`;
 }
 
@@ -154,10 +154,10 @@ function describeResult({ versions: [main, old] }: Status, made: QueryResult<'de
 
 function describeStage(stage: RolloutStage, { from, to }: { readonly from: string; readonly to: string }): string {
   return {
-    trial: `${to} starts in a trial that changes nothing, while ${from} serves`,
-    stop: `${from} finishes its requests and ends`,
+    trial: `${to} starts in a trial (a startup check that changes nothing), while ${from} serves`,
+    stop: `${from} finishes its requests and stops`,
     start: `${to} starts, while requests wait`,
-    watch: `${to} serves all users, and is watched for errors`,
+    watch: `${to} serves all users, and is being monitored for errors`,
   }[stage];
 }
 
@@ -165,5 +165,5 @@ const describeTrial = ({ deployTrial }: Status): readonly string[] => (deployTri
 
 export function describeWait({ deployWaitMs }: Status): readonly string[] {
   if (deployWaitMs === undefined) return [];
-  return [`requests have waited up to ${ms(deployWaitMs)}, while one process ended and the next one started`];
+  return [`requests have waited up to ${ms(deployWaitMs)}, while one process stopped and the next one started`];
 }

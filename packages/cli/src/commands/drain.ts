@@ -13,7 +13,7 @@ export const drain = clientCommand({
   usage: 'drain <node>|<job> [--within <time>] [--json]',
   summary: 'takes a node out of service without failing a request',
   about:
-    'A node hands its sessions to the others, and exits. Until then it has --drain-time to finish its requests and to close its WebSockets. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`, but a node also returns when you stop and start the cluster. The last one that serves cannot be drained. A job stays stopped also through deploys and reboots, and its scheduled run finishes first.',
+    'A drained node hands its sessions to the other nodes. It gets --drain-time to finish its requests and close its WebSockets, and then exits. An upstream cannot hand over sessions, so it stops getting new users and keeps its current ones until they leave. When --within expires, any remaining users go to other upstreams. Nodes and upstreams stay out of service until `limpet undrain`, but a node also returns when you stop and start the cluster. You cannot drain the last node or upstream that is serving. A drained job stays off across deploys and reboots, and a scheduled run that is in progress finishes first.',
   words: [1, 1],
   wordName: 'a node or a job',
   flags: [
@@ -21,10 +21,10 @@ export const drain = clientCommand({
     jsonFlag,
   ],
   examples: [
-    ['limpet drain n2', 'with progress and the time left'],
+    ['limpet drain n2', 'drains n2, and shows the progress and the time left'],
     ['limpet drain shop/n2 --within 2h', 'drains an upstream of the pool shop; remaining users move after two hours'],
-    ['limpet drain n2 --json', 'one JSON object when it is done'],
-    ['limpet drain worker', 'stops the job of that name'],
+    ['limpet drain n2 --json', 'prints one JSON object when the drain is done'],
+    ['limpet drain worker', 'stops the job called worker'],
   ],
   async run(call) {
     const job = await findJob(call);

@@ -63,7 +63,7 @@ const kindsText = faultKinds.map((kind) => `${kind} (${faultTable[kind].means})`
 export const drill: Command = {
   name: 'drill',
   usage: "drill [file] [options] [-- the app's arguments]",
-  summary: 'loads a cluster, kills its processes, and checks that nothing is lost',
+  summary: 'load tests a cluster, kills its processes, and checks that nothing is lost',
   about:
     'Starts a separate cluster with your app (or a tiny one), puts it under load, and kills, stops and blocks its processes one at a time. It checks that no acknowledged write is lost, no write is applied twice, no GET fails, and every response shows the latest data of its session. It prints a report and exits with 0 only if all checks pass.',
   words: [0, 1],

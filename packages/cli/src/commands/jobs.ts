@@ -57,12 +57,12 @@ export function killJob(call: Invocation, job: string, signal: string): Promise<
 
 export function drainJob(call: Invocation, job: string): Promise<0 | 1> {
   if (call.flags.has('--within'))
-    throw usageError(`--within is for upstreams: limpet kill ${job} ends a run that takes too long`);
+    throw usageError(`--within is for upstreams: limpet kill ${job} aborts a run that takes too long`);
   return runToCompletion(call, {
     question: 'drain',
     body: { node: job },
     isDone: (status) => (jobIn(status, job)?.pid ?? null) === null,
-    describe: () => `waiting for the run of ${job} to finish; limpet kill ${job} ends it`,
+    describe: () => `waiting for the run of ${job} to finish; limpet kill ${job} aborts it`,
     failure: (status) =>
       jobIn(status, job) && !jobIn(status, job)?.isDrained ? `another command has cancelled the drain of ${job}` : null,
     done: `${job} is stopped until limpet undrain ${job}`,

@@ -19,15 +19,15 @@ const age = duration(0, Number.MAX_SAFE_INTEGER);
 export const logs = clientCommand({
   name: 'logs',
   usage: 'logs [node] [-f] [--lines <n>] [--since <time>] [--raw] [--json]',
-  summary: 'shows the output of the app and of Limpet',
+  summary: 'shows the logs of the app and of Limpet',
   about:
-    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), a job (j1), the supervisor (supervisor), which reports deaths, restarts and deploys, or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
+    "Prints the last lines of every log in the run directory. To see only one log, name a node (n2), a balancer (b1), a job (j1), the access log (access) or the supervisor (supervisor). The supervisor's log reports crashes, restarts and deploys. Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.",
   words: [0, 1],
   wordName: 'a node',
   flags: [
     flag('-f', 'Follows new output until Ctrl-C.'),
     flag('--follow', 'The same as -f.'),
-    flag('--lines <n>', `Lines of each file; ${linesUsual} unless given.`),
+    flag('--lines <n>', `Number of lines from each log. Default: ${linesUsual}.`),
     flag('--since <time>', 'All lines since a time, such as 10m, 14:30 or "2027-01-08 14:30".'),
     flag('--raw', 'Leaves out time, level and name.'),
     jsonFlag,
@@ -36,7 +36,7 @@ export const logs = clientCommand({
     ['limpet logs -f', 'everything, as it is written'],
     ['limpet logs n2 --lines 100', 'what n2 wrote before it died'],
     ['limpet logs --since 1h', 'everything from the last hour'],
-    ['limpet logs supervisor', 'the last deaths, restarts and deploys'],
+    ['limpet logs supervisor', 'recent crashes, restarts and deploys'],
     ['limpet logs access -f', 'requests, with --access-log'],
   ],
   async run(call) {

@@ -7,14 +7,14 @@ import { verdicts } from '@limpet/core';
 export const scale = clientCommand({
   name: 'scale',
   usage: 'scale <n> [--json]',
-  summary: 'changes the number of nodes while the cluster serves',
+  summary: 'changes the number of nodes while the site keeps serving',
   about:
-    'Added nodes get their share of the sessions. When scaling down, drained nodes go first, and then the newest, one at a time. The command returns when the sessions have moved. A deploy of several nodes has to end first.',
+    'Added nodes get their share of the sessions. When scaling down, drained nodes go first, and then the newest, one at a time. The command returns when the sessions have moved. You cannot scale while a deploy of several nodes is in progress.',
   words: [1, 1],
   wordName: 'a number of nodes',
   examples: [
     ['limpet scale 6', 'adds n5 and n6 to a cluster of four'],
-    ['limpet scale 3', 'n6, n5 and n4 hand their sessions over and end'],
+    ['limpet scale 3', 'n6, n5 and n4 hand over their sessions and exit'],
   ],
   async run(call) {
     const [word = ''] = call.words;
@@ -36,7 +36,7 @@ export const weight = clientCommand({
   usage: 'weight <node|upstream> <number> [--json]',
   summary: 'gives a node or upstream more or fewer users than the others',
   about:
-    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream it is the share of new users, and may be 0. A node keeps its weight until you stop the cluster.',
+    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. For an upstream, the weight sets the share of new users, and may be 0. A node keeps its weight until you stop the cluster.',
   words: [2, 2],
   wordName: 'a node or upstream and its weight',
   examples: [
@@ -48,7 +48,7 @@ export const weight = clientCommand({
     const node = await readTarget(call);
     const [, written = ''] = call.words;
     const value = /^\d{1,3}(\.\d{1,3})?$/.test(written) ? Number(written) : null;
-    if (value === null) throw usageError(`"${written}" is not a weight: give a number such as 2 or 0.5`);
+    if (value === null) throw usageError(`"${written}" is not a weight: pass a number such as 2 or 0.5`);
     return runToCompletion(call, {
       question: 'weigh',
       body: { node, weight: value },

@@ -23,18 +23,18 @@ export const receive: Command = {
   usage: "receive [<file>] [options] [-- the app's arguments]",
   summary: 'builds and deploys a git push; the pre-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the link current to it, and deploys the file, or else the "app" of that release\'s configuration file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The variable OVER sets the --over of the deploy.',
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the current symlink to it, and deploys the file, or else the "app" of that release\'s configuration file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The OVER environment variable sets the deploy\'s --over.',
   words: [0, 1],
   wordName: "the app's file in a release",
   options: [],
   flags: [
     flag(
       '--build <command>',
-      "Builds the release with this shell command. Default: the frozen install of npm, pnpm or Yarn, as the lock file says, and then the build script. The command and the script get the app's variables, and the commit in SOURCE_VERSION.",
+      "Builds the release with this shell command. Default: a frozen install with npm, pnpm or Yarn, depending on the lock file, and then the build script. The command and the script get the app's variables, and the commit in SOURCE_VERSION.",
     ),
     flag(
       '--migrate <command>',
-      'Runs this in the new release, as limpet run does, before the test and the deploy. git push -o no-migrate skips it.',
+      'Runs this migration command in the new release, as limpet run does, before the test and the deploy. git push -o no-migrate skips it.',
     ),
     flag(
       '--test <command>',

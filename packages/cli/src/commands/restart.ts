@@ -13,16 +13,16 @@ import { findJob, restartJob } from './jobs.ts';
 export const restart = clientCommand({
   name: 'restart',
   usage: 'restart [<node>|<job>] [--json]',
-  summary: 'restarts one node, or all in turn, while the site goes on serving',
+  summary: 'restarts one node, or all in turn, while the site keeps serving',
   about:
-    'Drains the node and starts it again. Without a node, it restarts all nodes, each after the previous one has its sessions back, and so loads changed code. Running requests have --drain-time to finish. It then also follows the link through which the app was named, such as current. If a node does not start, the command stops there and fails, and the other nodes keep running. The only node ends only if the app starts in a trial. After a restart of all nodes, the jobs get the new code too.',
+    'Drains the node and starts it again. Running requests have --drain-time to finish. If you name no node, Limpet restarts all nodes one at a time, which loads any changed code. Each node waits until the previous one has its sessions back. If you started the app through a symlink such as current, a restart of all nodes follows that symlink again. If a node does not start, the command stops there and fails, and the other nodes keep running. If there is only one node, Limpet stops it only after the app has passed a trial (a startup check). After a restart of all nodes, the jobs get the new code too.',
   words: [0, 1],
   wordName: 'a node or a job',
   flags: [noTrialFlag, jsonFlag],
   examples: [
     ['limpet restart n2', 'one node'],
-    ['limpet restart j1', 'restarts a job, or runs a scheduled one now, in place of an overdue run'],
-    ['limpet restart', 'all of them, after the app was changed'],
+    ['limpet restart j1', 'restarts a job, or runs a scheduled job now, replacing any overdue run'],
+    ['limpet restart', 'restarts all nodes, after you have changed the app'],
   ],
   async run(call) {
     const advice = adviseWord('restart', call.words[0] ?? '').slice(1);
@@ -61,9 +61,9 @@ export const reload = clientCommand({
   usage: 'reload [options]',
   summary: 'applies changed settings and changed code',
   about:
-    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. It also restarts the nodes if a module that the app has loaded has changed. The command waits for the restart, and fails if a node does not start, or if a rollback or a second version keeps it from applying a setting. A rolling restart gives running requests --drain-time to finish, and makes the clients of WebSockets and event streams reconnect. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. After a change of other files, such as templates, use `limpet restart`.',
+    'The cluster rereads its configuration and environment files and applies the changes, at once or by a rolling restart. It also restarts the nodes if a module that the app has loaded has changed. The command waits for the restart, and fails if a node does not start, or if a rollback or a second version keeps it from applying a setting. A rolling restart gives running requests --drain-time to finish, and makes WebSocket and event stream clients reconnect. Settings that cannot change while the cluster is running are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. After you change other files, such as templates, use `limpet restart`.',
   examples: [
-    ['limpet reload', 'after a change of limpet.config.json or of the code'],
+    ['limpet reload', 'after you have changed limpet.config.json or the code'],
     ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],
   ],
   async run(call) {
@@ -81,7 +81,9 @@ export const reload = clientCommand({
     const startsWorkers = differences.some(({ takes, isLeft }) => !isLeft && ['restart', 'scale'].includes(takes));
     const status = await ask('status', null);
     if (differences.length === 0 && status.nodes.length > 0)
-      lines.push('  Limpet has compared the settings and the loaded modules. For other files, run limpet restart');
+      lines.push(
+        '  Limpet has compared the settings and the loaded modules. If you have changed other files, run limpet restart',
+      );
     // A script must not go on to withdraw a password that the workers still use.
     const codeIfDone = differences.some(isLeftSetting) ? 1 : 0;
     if (!startsWorkers && findFailedMainNode(status) === null)

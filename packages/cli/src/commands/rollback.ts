@@ -27,24 +27,24 @@ import { describeWait } from './deploy.ts';
 export const rollback = clientCommand({
   name: 'rollback',
   usage: 'rollback [--previous] [options]',
-  summary: 'goes back to the previous version, or to the release before the last push',
+  summary: 'rolls back to the previous version, or to the release before the last push',
   about:
-    'Sends all users back to the previous version at once, with their latest data, and stops the new version. That works while a deploy moves the users or watches the new version, and while a deploy with --keep-old keeps the previous version. At any other time, deploy the old file again. On a server that takes pushes, --previous works at any time.',
+    'Sends all users back to the previous version at once, with their latest data, and stops the new version. This works while a deploy is moving the users or monitoring the new version, and for as long as --keep-old keeps the previous version running. At any other time, deploy the old file again. If you deploy with git push, --previous works at any time.',
   flags: [
     flag(
       '--previous',
-      'Points the link current to the release before the last push, and takes all users there. Like a push, it stops before it loses data. A second call changes nothing.',
+      'Points the current symlink to the release before the last push, and moves all users to it. Like a push, it stops if it would lose data. Running it again changes nothing.',
     ),
     flag(
       '--leave <path>',
-      'With --previous: goes back without this data of the current release; may be repeated.',
+      'With --previous: rolls back without keeping this path of the current release; may be repeated.',
       'values',
     ),
     jsonFlag,
   ],
   examples: [
-    ['limpet rollback', 'during a deploy, or within the time of --keep-old'],
-    ['limpet rollback --previous', 'takes the last push back'],
+    ['limpet rollback', 'during a deploy, or within the --keep-old time'],
+    ['limpet rollback --previous', 'rolls back the last push'],
   ],
   async run(call) {
     if (call.flags.has('--previous')) return await rollBackPush(call);
@@ -109,8 +109,8 @@ async function rollBackPush(call: Invocation): Promise<0> {
   const state = `${describeRelease(repository, release)} ${isServing ? 'serves' : 'serves from the next start on'}`;
   return printResult(call, { done: true, commit: commitOf(release) ?? null, ...restored }, [
     isChanged
-      ? `The last push is taken back: ${state}. Revert or repair its commits before you push again.`
-      : `The last push is taken back already: ${state}. To go further back, push a revert.`,
+      ? `The last push is rolled back: ${state}. Revert or fix its commits before you push again.`
+      : `The last push is already rolled back: ${state}. To go further back, push a revert.`,
     ...(await listUnapplied(call, site)),
   ]);
 }
@@ -125,6 +125,6 @@ async function findSiteFolder(call: Invocation, runDir: string): Promise<string>
   );
   if (folder !== undefined) return folder;
   throw serviceError(
-    '--previous needs the release folders that pushes make, and this cluster has none. During a deploy, or within the time of --keep-old, run limpet rollback. At any other time, run limpet deploy <the old file>',
+    '--previous needs the release folders that git pushes create, and this cluster has none. During a deploy, or within the --keep-old time, run limpet rollback. At any other time, run limpet deploy <the old file>',
   );
 }

@@ -30,12 +30,12 @@ export const run = clientCommand({
   usage: "run '<command>' [options]",
   summary: "runs a command once, with the app's folder, user and variables",
   about:
-    "Runs a line of /bin/sh as a job would run, in the version that serves, and exits with its code. The command gets your input and Ctrl-C, but of your variables only those of the terminal. Only root and the app's user may run it. It needs a running cluster or an installed service, which may be stopped.",
+    "Runs a command in /bin/sh, in the same way as a job and in the live version, and returns its exit code. The command can read your input, and Ctrl-C reaches it. Your shell's variables are not passed on, except the terminal settings. Only root and the app's user may run it. It needs a running cluster or an installed service, which may be stopped.",
   words: [0, Number.POSITIVE_INFINITY],
   flags: [{ ...flag('--release <folder>', 'The release of a push, which does not serve yet.'), isHidden: true }],
   examples: [
     ["limpet run 'npx knex migrate:latest' && limpet restart", 'migrates the database, and then loads the new code'],
-    ['limpet run sh', 'a shell as the app has it'],
+    ['limpet run sh', "opens a shell in the app's environment"],
   ],
   async run(call) {
     const line = readRunLine(call);

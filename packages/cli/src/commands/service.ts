@@ -23,9 +23,9 @@ import { adviseUpgrade, findUpgradeWarnings } from '@limpet/service/upgrade-advi
 export const service: Command = {
   name: 'service',
   usage: 'service install [<file or command>] [options] | service uninstall',
-  summary: 'installs the app as a service of systemd, or removes that',
+  summary: 'installs the app as a systemd service, or uninstalls it',
   about:
-    "Run it as root in the app's folder. install makes a user, a data folder and the units, and waits until the service serves, or undoes its changes. It takes the options of limpet start. Without a file, it adds them to the installed service. It overwrites no file that you have changed. uninstall stops the service and removes the units, and leaves the user and the data.",
+    "Run it as root in the app's folder. install creates a user, a data folder and the units, and starts the service. If that fails, it undoes its changes. It takes the options of limpet start; without a file, it adds them to the installed service. It never overwrites a file that you have edited. uninstall stops the service and removes the units, but keeps the user and data.",
   words: [1, Number.POSITIVE_INFINITY],
   wordName: 'install or uninstall',
   options: optionNames,
@@ -40,12 +40,12 @@ export const service: Command = {
     ),
     flag(
       '--drop <flag>',
-      'Removes a flag from the service; may be repeated. With a value, as in --drop writable=uploads, it removes only that value. It moves no data. An install that names the app must repeat or drop each flag of the service.',
+      "Removes a flag from the service; may be repeated. With a value, as in --drop writable=uploads, it removes only that value. It moves no data. If you name the app's file again, you must repeat or drop each of the service's flags.",
       'flags',
     ),
     flag(
       '--drop-domain <name>',
-      'Removes a name of --domain or --redirect-from. Removing the last one ends HTTPS.',
+      'Removes a name from --domain or --redirect-from. Removing the last name turns off HTTPS.',
       'values',
     ),
     flag(
@@ -53,7 +53,7 @@ export const service: Command = {
       'Removes a job, by its name or its line. A --job with a name is added, or replaces the job of that name.',
       'values',
     ),
-    flag('--git', 'Deploys each push to main. It makes release folders and a git repository for that.'),
+    flag('--git', 'Deploys each push to main. Limpet creates a git repository and release folders for this.'),
     flag(
       '--writable <path>',
       "Lets the app write this path; may be repeated. It is a folder or file in the app's folder.",
@@ -66,20 +66,20 @@ export const service: Command = {
     ),
     flag(
       '--build <command>',
-      "With --git: the command that builds each push. It replaces the install of npm, pnpm or Yarn and the build script, and runs in the new release with the app's variables.",
+      "With --git: the command that builds each push. It replaces the npm, pnpm or Yarn install and the build script, and runs in the new release with the app's variables.",
     ),
-    flag('--no-build', 'Removes the command of --build.'),
+    flag('--no-build', 'Removes the --build command.'),
     flag(
       '--test <command>',
       'With --git: the test that each push has to pass. It runs as with limpet deploy --test, but in the new release and as the user of the service.',
     ),
     testTimeoutFlag,
-    flag('--no-test', 'Removes the test of pushes.'),
+    flag('--no-test', 'Removes the --test command.'),
     flag(
       '--migrate <command>',
       'With --git: the migration that each push runs. It runs as with limpet run, but in the new release, before the test.',
     ),
-    flag('--no-migrate', 'Removes the migration of pushes.'),
+    flag('--no-migrate', 'Removes the --migrate command.'),
     flag('--user <login>', "Runs the service as this existing user. It gets that user's home and Node."),
     flag('--print', 'Prints the files instead of changing anything.'),
   ],
@@ -87,8 +87,8 @@ export const service: Command = {
     ['limpet service install app.js --nodes 4 --domain shop.example', 'a site with HTTPS, whose data is in a database'],
     ['limpet service install app.js --trust-proxy loopback', 'behind Caddy or nginx on this machine'],
     ['limpet service install --writable uploads --writable app.db', 'lets the app save uploads and use SQLite'],
-    ['limpet service install --git', 'lets the installed service take pushes'],
-    ['limpet service uninstall', 'the sessions stay, for the next install'],
+    ['limpet service install --git', 'lets you deploy the installed service with git push'],
+    ['limpet service uninstall', 'keeps the sessions for the next install'],
   ],
   async run({ words: [verb, ...words], ...others }) {
     const call = { ...others, words };
@@ -187,7 +187,9 @@ async function uninstall(call: Invocation): Promise<void> {
   beginChange(call);
   const installed = findInstalled(call, readServices());
   if (installed === undefined)
-    throw serviceError('limpet service install has made no such service on this machine: name one with --service');
+    throw serviceError(
+      'limpet service install has not created such a service on this machine: name one with --service',
+    );
   const { name, runDir } = installed;
   await uninstallService(installed, call.screen.out);
   call.screen.out(`${name} is stopped and uninstalled. Its user stays, and so do its sessions in ${runDir}`);

@@ -57,7 +57,7 @@ export const sessions = clientCommand({
     jsonFlag,
   ],
   examples: [
-    ['limpet sessions', 'how much of the memory sessions take'],
+    ['limpet sessions', 'shows how much memory sessions use'],
     ['limpet sessions --top', 'the largest sessions and their attributes'],
   ],
   async run(call) {
@@ -87,8 +87,8 @@ export const sessions = clientCommand({
 export const why = clientCommand({
   name: 'why',
   usage: 'why <cookie or id>',
-  summary: 'says which node has a session, and why that one',
-  about: `Shows which node serves a session, and which nodes would take it over. For a cookie that is not of a session that Limpet keeps, it shows to which node or upstream the balancers send its user. ${sessionIdAdvice}`,
+  summary: 'shows which node has a session, and why',
+  about: `Shows which node serves a session, and which nodes would take it over. If the cookie does not belong to a session that Limpet stores, the command shows the node or upstream to which the balancers send that user. ${sessionIdAdvice}`,
   words: [1, 1],
   wordName: 'a cookie or an id',
   examples: [

@@ -13,7 +13,7 @@ export const kill = clientCommand({
   usage: 'kill <node>|<job> [--for <time>] [--signal KILL]',
   summary: 'kills the worker of a node and reports the failover',
   about:
-    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, its users were served again and the takeover was complete, and how many sessions went to each node. The supervisor then restarts the node, unless --for keeps it down. On a busy site the takeover may outlast this report, and the dashboard shows its end. Of a job, it ends all processes of the present run.',
+    "Sends a signal to a node's worker process and reports the failover. The report shows when the death was detected, when the buddies (the nodes that take over its sessions) were promoted, when its users were served again, and when the takeover was complete. It also shows how many sessions went to each node. The supervisor then restarts the node, unless --for keeps it down. On a busy site the takeover may finish after this report; the dashboard shows when. For a job, the command kills all processes of the current run.",
   words: [1, 1],
   wordName: 'a node or a job',
   flags: [
@@ -28,7 +28,7 @@ export const kill = clientCommand({
     ['limpet kill n2', 'kill -9 for the worker of n2'],
     ['limpet kill n2 --for 30s', 'the same, and n2 stays down for half a minute'],
     ['limpet kill n2 --signal HUP --json', 'another signal; the figures as JSON'],
-    ['limpet kill report', 'ends the run of a job that hangs'],
+    ['limpet kill report', 'aborts the run of a job that hangs'],
   ],
   async run(call) {
     const wrong = [...call.problems];
@@ -60,7 +60,7 @@ export const pause = clientCommand({
   usage: 'pause <node> [--json]',
   summary: "suspends a node's process (SIGSTOP)",
   about:
-    'Simulates a hung node. The node keeps its sessions until the supervisor detects the hang, kills it and restarts it. It never kills the only node. Until then, `limpet resume` continues it.',
+    'Simulates a hung node. The node keeps its sessions until the supervisor detects the hang, kills it and restarts it. Until then, you can continue the node with `limpet resume`. The supervisor never kills the only node.',
   words: [1, 1],
   wordName: 'a node',
   examples: [['limpet pause n2', 'a node that hangs']],

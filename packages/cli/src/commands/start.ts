@@ -48,7 +48,7 @@ export const start: Command = {
   usage: "start [<file or command>] [options] [-- the app's arguments]",
   summary: 'runs an app behind one port, in one process or in several',
   about:
-    'Runs a file, a folder with a package.json, or a command such as npm start, and starts it again when it dies. With --nodes 4, an app that keeps all its data in a database runs in four workers, with sessions that outlive them. The app listens on process.env.PORT. Without an argument, it runs the "app" of the configuration file, or serves the files of --static and the servers of --upstream or pools, or else runs the start script of package.json. Ctrl-C finishes running requests and exits 0; another, a second later, stops everything at once.',
+    'Runs a file, a folder with a package.json, or a command such as npm start, and starts it again when it dies. With --nodes 4, an app that keeps all its data in a database runs in four workers, with sessions that outlive them. The app listens on process.env.PORT. Without an argument, Limpet uses the "app" in the configuration file, or else --static, --upstream and pools, or else the start script in package.json. Ctrl-C lets running requests finish and exits 0. Press it again after a second to stop at once.',
   words: [0, Number.POSITIVE_INFINITY],
   wordName: 'a file',
   options: optionNames,
@@ -59,7 +59,7 @@ export const start: Command = {
     ["limpet start app.mjs --nodes 4 --job 'worker: node worker.js'", 'four nodes, and a job beside them'],
     ["limpet start --as-is 'gunicorn -b 127.0.0.1:$PORT shop.wsgi'", 'any command, with nothing loaded into it'],
     ['limpet start --static dist --spa --compress', 'a folder of files, without an app'],
-    ['limpet start app.ts --port 3000', 'TypeScript, at another port'],
+    ['limpet start app.ts --port 3000', 'TypeScript, on another port'],
     ['limpet start npm start', 'the program that the start script of package.json runs'],
     ['limpet start . --env-file .env -- --verbose', 'this package, with an environment file and an app argument'],
     [
@@ -116,7 +116,7 @@ async function refuseClients(call: Invocation): Promise<void> {
 }
 
 const nothingToStart =
-  'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081; or a folder of files: limpet start --static public';
+  'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or servers that are already running: limpet start --upstream n1=http://127.0.0.1:8081; or a folder of files: limpet start --static public';
 
 /** The start script of the folder's package.json, if it does not run Limpet itself. */
 function withStartScript(call: Invocation): Invocation {

@@ -16,7 +16,7 @@ export const status = clientCommand({
   usage: 'status [options]',
   summary: 'shows nodes, sessions, balancers and addresses',
   about:
-    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. Outside the folders of several services, it lists them all.",
+    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. If you have several services and run it outside their folders, it lists them all.",
   examples: [
     ['limpet status', 'the cluster started in this folder'],
     ['limpet status --service blog', 'one of several services'],
@@ -63,8 +63,7 @@ export const dashboard = clientCommand({
     const { admin } = await (await connect(call))('status', null);
     const { signedUrl } = await import('@limpet/supervisor');
     const url = signedUrl(await findRunDir(call), admin.url);
-    if (url === admin.url)
-      call.screen.err('the address lacks the token: admin-token in the run directory cannot be read');
+    if (url === admin.url) call.screen.err('the address has no token: admin-token in the run directory cannot be read');
     return printResult(call, { url }, [url]);
   },
 });

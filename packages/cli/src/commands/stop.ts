@@ -9,7 +9,7 @@ export const stop = clientCommand({
   usage: 'stop [options]',
   summary: 'stops the cluster from another terminal',
   about:
-    'The cluster finishes its running requests within its --stop-timeout, saves its sessions and exits. With --server-names it serves new requests too, until its jobs have exited and no request runs. The command returns when all processes have ended, with exit code 1 if sessions could not be saved. If the supervisor is gone, the command stops the remaining processes and saves the sessions from the session log.',
+    'The cluster finishes its running requests within its --stop-timeout, saves its sessions and exits. With --server-names, it keeps accepting new requests until its jobs have exited and no request is running. The command returns when all processes have exited, with exit code 1 if sessions could not be saved. If the supervisor is gone, the command stops the remaining processes and saves the sessions from the session log.',
   examples: [
     ['limpet stop', 'the cluster started in this folder'],
     ['limpet stop --run-dir /var/run/shop', 'another one'],

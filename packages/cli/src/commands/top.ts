@@ -145,7 +145,7 @@ class Top {
       case 'd':
         return mode === 'drain'
           ? { question: 'undrain', words: `return ${id} to service?` }
-          : { question: 'drain', words: `drain ${id}? Its ${held} are handed over, then it ends.` };
+          : { question: 'drain', words: `drain ${id}? Its ${held} are handed over, then it exits.` };
       case 'r':
         return { question: 'restart', words: `restart ${id}? Its ${held} are handed over first.` };
       default:

@@ -59,7 +59,7 @@ export function chooseNodes({ words: [app] }: Invocation, { settings, origins }:
   if (app === undefined) return origins.nodes === 'default' ? tinyAppNodes : settings.nodes;
   if (settings.nodes > 1) return settings.nodes;
   throw usageError(
-    `this would run ${app} in further processes on its real data, and kill them. If all the app's data is in a database, accept that with --nodes ${tinyAppNodes}`,
+    `this would run ${app} in additional processes on its real data, and kill them. If all the app's data is in a database, accept the risk with --nodes ${tinyAppNodes}`,
   );
 }
 

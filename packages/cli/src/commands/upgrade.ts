@@ -27,12 +27,15 @@ import { planNextStart } from './start.ts';
 export const upgrade = clientCommand({
   name: 'upgrade',
   usage: 'upgrade [--all] [--restart] [--json]',
-  summary: 'puts a service on the installed Limpet and Node, while the site goes on serving',
+  summary: 'upgrades a service to the installed Limpet and Node, while the site keeps serving',
   about:
-    "Run it as root after you have installed a new Limpet or Node. It checks that they can take the running service over, and then replaces the supervisor, the balancers and the workers. A new balancer accepts before an old one stops, and the nodes restart one at a time. If a new process does not start, the command stops there and fails, and the old ones go on serving. A service whose app has no Limpet of its own gets a copy of the machine's, and keeps its former copy if the upgrade fails. It fetches nothing.",
+    'Run it as root after you have installed a new Limpet or Node. It checks that they can take over the running service, and then replaces the supervisor, the balancers and the workers. Each new balancer accepts connections before an old one stops, and the nodes restart one at a time. If a new process does not start, the command stops there and fails, and the old processes keep serving. If the app has no Limpet of its own, its service gets a copy of the globally installed Limpet, and keeps its previous copy if the upgrade fails. The command downloads nothing.',
   flags: [
     flag('--all', 'Upgrades every service in turn, and stops at the first failure.'),
-    flag('--restart', 'Restarts the service, for an upgrade that cannot take it over. New requests wait meanwhile.'),
+    flag(
+      '--restart',
+      'Restarts the service, for when the new version cannot take over while it runs. New requests wait meanwhile.',
+    ),
     { ...flag(`${stepFlag} <name>`, "Root has the service's own Limpet take this step."), isHidden: true },
     jsonFlag,
   ],
@@ -88,7 +91,7 @@ async function check(call: Invocation, service: Service, isRestart: boolean): Pr
     inheritOptions(given, run);
   } catch (error) {
     if (!(error instanceof LimpetError) || !error.code.startsWith('LIMPET_OTHER_')) throw error;
-    throw serviceError(`${error.message}\nTake that change back, or run: ${formatUpgradeByRestart(service)}`);
+    throw serviceError(`${error.message}\nUndo that change, or run: ${formatUpgradeByRestart(service)}`);
   }
   return 0;
 }
@@ -96,7 +99,7 @@ async function check(call: Invocation, service: Service, isRestart: boolean): Pr
 async function findRefusedCode(call: Invocation): Promise<string | null> {
   const file = await (await connect(call))('refused-file', null);
   if (file === null) return null;
-  return `${file} has changed for a version that has failed its test or was rolled back, and new workers would run it. Restore or repair the code first. If it is to serve as it is, run limpet restart first`;
+  return `${file} has changed for a version that has failed its test or was rolled back, and new workers would run it. Restore or fix the code first. If you want to serve the code as it is, run limpet restart first`;
 }
 
 /** Has the new supervisor replace the other processes, and follows that. */
@@ -127,8 +130,8 @@ async function finish(call: Invocation, { name }: Service): Promise<ExitCode> {
     failure({ upgrade, ring, appFile }) {
       if (upgrade === undefined) return 'another supervisor has taken over: run limpet upgrade again';
       if (upgrade.failure === undefined) return null;
-      const left = appFile === null || ring.length > 0 ? 'The old processes go on serving' : 'No node serves';
-      return `${upgrade.failure}\n${left}. When the cause is gone, run limpet upgrade again.`;
+      const left = appFile === null || ring.length > 0 ? 'The old processes keep serving' : 'No node serves';
+      return `${upgrade.failure}\n${left}. Fix the cause, and then run limpet upgrade again.`;
     },
     describe: describeUpgradeStep,
     notes: () => notes,
@@ -143,7 +146,7 @@ async function finish(call: Invocation, { name }: Service): Promise<ExitCode> {
 const endsAdoption = ({ option, given }: OptionDifference): boolean => option === 'adoptSessions' && given === 'off';
 
 const explainEndOfAdoption = (name: string): string =>
-  `${name} goes on adopting the sessions of memory stores for now, but its next start does not, and so signs their users out. If the app's accounts are in a database, add "adoptSessions: on" to its configuration file, or run: limpet service install --adopt-sessions on. Otherwise a user can get another's account until you run: systemctl restart ${name}`;
+  `${name} keeps adopting the sessions of memory stores for now, but will stop at its next start, which signs those users out. If the app's accounts are in a database, add "adoptSessions: on" to its configuration file, or run: limpet service install --adopt-sessions on. Otherwise a user can get another's account until you run: systemctl restart ${name}`;
 
 const explainNodeChange = (name: string, { running, given }: OptionDifference): string =>
   `${name} keeps its number of nodes for now, but its next start or reload changes --nodes from ${running} to ${given}. To keep ${running}, add "nodes: ${running}" to its configuration file, or run: limpet service install --nodes ${running}`;
@@ -151,7 +154,9 @@ const explainNodeChange = (name: string, { running, given }: OptionDifference): 
 function describeUpgradeStep(status: Status): string {
   const { upgrade, restarts } = status;
   if (upgrade?.step === 'balancers') return 'starting new balancers';
-  if (upgrade?.step === 'requests') return 'the new balancers accept, and the old ones finish their requests';
-  if (upgrade?.step === 'trial') return 'trying the app, because its only worker has to end before the next one starts';
+  if (upgrade?.step === 'requests')
+    return 'the new balancers are accepting connections, and the old ones are finishing their requests';
+  if (upgrade?.step === 'trial')
+    return 'checking that the app starts, because its only worker has to stop before the next one starts';
   return `${restarts.length > 0 ? `${count(restarts.length, 'node')} left to restart · ` : ''}${describeMove(status)}`;
 }

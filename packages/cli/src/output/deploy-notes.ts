@@ -45,7 +45,7 @@ export function describeRefusals(status: NotedStatus, made: NotedVersion, old: R
   const counts = `--node-requests has refused ${count(made.refused, 'request')} for ${made.name} with status 503, and had refused ${old.refused ?? 0} for ${old.name}`;
   if (status.versions[0]?.name !== made.name) return [counts];
   return [
-    `${counts}. Refusals roll nothing back. Unless the site is overloaded, a slow or hanging route of ${made.name} may take all places. To go back, ${describeWayBack(status, old)}`,
+    `${counts}. Refused requests do not cause a rollback. Unless the site is overloaded, a slow or hanging route of ${made.name} may be using up that limit. To go back, ${describeWayBack(status, old)}`,
   ];
 }
 

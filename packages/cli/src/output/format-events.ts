@@ -117,7 +117,7 @@ const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
 };
 
 const leftCode =
-  'a reload loads no code beside another version or after a rollback. To load it, run limpet deploy or limpet restart';
+  'a reload does not load code while another version is running, or after a rollback. To load it, run limpet deploy or limpet restart';
 
 const leftSetting =
   'not applied, because new workers could get the code or the environment of another version, or of one that was rolled back. Run limpet deploy or limpet restart, and then reload again';

@@ -13,7 +13,7 @@ export function formatJobs(jobs: readonly JobStatus[]): readonly string[] {
 
 function noteOf({ id, failure, endsEveryMs }: JobStatus): readonly string[] {
   if (failure !== undefined) return [`warning: ${failure}`];
-  return endsEveryMs === undefined ? [] : [`${id} ends about every ${formatAge(endsEveryMs)}, and is started again`];
+  return endsEveryMs === undefined ? [] : [`${id} ends about every ${formatAge(endsEveryMs)}, and is restarted`];
 }
 
 const cellsOf = (job: JobStatus): readonly string[] => [

@@ -101,7 +101,8 @@ export const formatFigures = ({ requests, errors, latencyMs }: VersionFigures): 
 ];
 
 function describeRollout({ from, to, moved, isWatched }: NonNullable<Status['rollout']>): string {
-  if (isWatched) return `${to} has all users of ${from}, and is watched for errors: limpet rollback takes them back`;
+  if (isWatched)
+    return `${to} has all users of ${from}, and is being monitored for errors: limpet rollback moves them back`;
   if (moved === 0) return `the users of ${from} will move to ${to}`;
   return moved < 100 ? `${moved} % of the sessions of ${from} are moving to ${to}` : `${to} takes all users of ${from}`;
 }

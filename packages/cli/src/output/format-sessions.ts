@@ -56,7 +56,7 @@ export function formatSessionLog(status: CountedStatus & Pick<Status, 'sessionLo
   const { folder, bytes, liveBytes, limitBytes, refused, evicted, problems } = log;
   const refusals = refused === 0 ? '' : `; changes refused: ${refused}`;
   const limit = limitBytes > 0 ? `; limit: ${formatBytes(limitBytes)}` : '';
-  const evictions = evicted > 0 ? `; sessions ended to make room: ${evicted}` : '';
+  const evictions = evicted > 0 ? `; sessions evicted to make room: ${evicted}` : '';
   return [
     `session log: ${formatBytes(bytes)}, ${formatBytes(liveBytes)} live, in ${folder}${refusals}${limit}${evictions}`,
     ...problems,

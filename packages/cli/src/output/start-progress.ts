@@ -11,7 +11,7 @@ const hintAfterMs = 4_000;
 const reminderMs = 10_000;
 
 const backgroundHint =
-  "a program that never listens, such as a queue's worker, cannot be a node. Run it beside the site with --job 'node worker.js': see docs/jobs.md";
+  "a program that never listens, such as a queue worker, cannot be a node. Run it beside the site with --job 'node worker.js': see docs/jobs.md";
 const backgroundNames = /worker|queue|job|cron|consumer|scheduler|bot\b/i;
 
 /**

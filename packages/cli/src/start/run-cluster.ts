@@ -175,11 +175,11 @@ export async function runCluster(
         if (!isFirst) wanted = await readAgain();
         const started = await start(watch.outdated);
         if (started !== undefined || stopping.signal.aborted) return started;
-        log.info('a file of the app has changed, so the start begins again');
+        log.info('a file of the app has changed, so Limpet tries to start it again');
       } catch (error) {
         if (!(error instanceof LimpetError) || (isFirst && error.code !== 'LIMPET_ALL_NODES_FAILED')) throw error;
         log.fail(error);
-        log.info('Limpet waits until a file of the app changes, and then starts the app again. Ctrl-C ends it.');
+        log.info('Limpet waits until a file of the app changes, and then starts the app again. Press Ctrl-C to quit.');
         failure = undefined;
         await watch.changed;
       } finally {

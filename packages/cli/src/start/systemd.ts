@@ -11,6 +11,6 @@ export const countPassedSockets = ({ LISTEN_PID, LISTEN_FDS }: Environment): num
 export function notifyReady(environment: Environment, warn: (message: string) => void): void {
   if (!environment.NOTIFY_SOCKET) return;
   execFile('systemd-notify', ['--ready'], { cwd: '/', env: environment }, (error) => {
-    if (error !== null) warn(`systemd was not told that the cluster serves: ${error.message.trim()}`);
+    if (error !== null) warn(`Limpet could not tell systemd that the cluster is ready: ${error.message.trim()}`);
   });
 }

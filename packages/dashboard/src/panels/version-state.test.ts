@@ -15,7 +15,7 @@ test.each([
   ['trial', tried, ['main, on n1', 'on trial']],
   ['stop', tried, ['finishing its requests, on n1', 'starts when v1 has ended']],
   ['start', started, ['starting, on n2', ended]],
-  ['watch', started, ['watched for errors, on n2', ended]],
+  ['watch', started, ['monitored for errors, on n2', ended]],
 ] as const)('describes the deploy of one node at the stage %s, and offers its recall', (stage, versions, states) => {
   const now = { ...status, versions, rollout: { from: 'v1', to: 'v2', moved: 0, stage } };
   expect(versions.map((version) => describeVersion(version, now))).toEqual(states);

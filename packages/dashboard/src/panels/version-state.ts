@@ -32,7 +32,7 @@ function roleOf({ name, share, nodes, keptUntilMs }: VersionStatus, status: Stat
       trial: { from: 'main', to: 'on trial' },
       stop: { from: 'finishing its requests', to: `starts when ${from} has ended` },
       start: { from: ended, to: 'starting' },
-      watch: { from: ended, to: 'watched for errors' },
+      watch: { from: ended, to: 'monitored for errors' },
     };
     return roles[stage][name === from ? 'from' : 'to'];
   }

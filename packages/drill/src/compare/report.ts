@@ -106,7 +106,7 @@ ${notes.join('')}${notes.length > 0 ? '\n' : ''}![Processor time per request, an
 ${measured.map(({ name, means }) => `- **${name}**: ${means}.`).join('\n')}
 
 Each row was started, loaded and ended by itself, one after the other, with ${count(plan.nodes, 'node')}. ${plan.sessions} users sign in and click: of five clicks
-one writes to the session, the others look at a page whose data is in the session or else ${plan.dataMs} ms away, in a data layer that is played by a delay.
+one writes to the session, the others look at a page whose data is in the session or else ${plan.dataMs} ms away, in a data layer that a delay simulates.
 ${plan.connections} connections send one request after the other, so a faster setup gets more requests.
 
 ## Steady load
@@ -114,7 +114,7 @@ ${plan.connections} connections send one request after the other, so a faster se
 ${print(steadyTable(report))}
 
 _CPU_ is the processor time of all processes but the load's own, which is what a machine of yours would have to carry; of it the balancer's (or nginx's), the nodes' and
-the store's, and the rest is the supervisor's. _MB_ is the memory of them all; what they share is counted once. _Warm_ are the looks that found their data in the session.
+the store's, and the rest is the supervisor's. _MB_ is the memory of them all; what they share is counted once. _Warm_ counts the reads that found their data in the session.
 _Failed_ requests did not get the app's answer at the first try.
 
 ## Nodes killed

@@ -59,7 +59,7 @@ const ownStore = (plan: AppPlan, name: Extract<Store, string>, means: string): B
 /** One setup for each store, and one without sessions. */
 export const storeSetups = async (plan: AppPlan): Promise<readonly BenchmarkSetup[]> => [
   {
-    ...ownStore(plan, 'memory', 'Limpet without sessions: every click asks the data layer'),
+    ...ownStore(plan, 'memory', 'Limpet without sessions: every request queries the data layer'),
     name: 'no session',
     hasSessions: false,
   },

@@ -29,7 +29,7 @@ export async function planMove(site: InstalledService, reserved: readonly number
     return { ...site, start: { ...site.start, flags }, front: { sinceMs: 0, connections } };
   } catch (error) {
     throw serviceError(
-      `for a second site, ${site.name} has to move behind a front, and cannot yet: ${problemOf(error)}`,
+      `for a second site, ${site.name} has to move behind a front (a shared HAProxy), but cannot yet: ${problemOf(error)}`,
     );
   }
 }
@@ -48,7 +48,7 @@ function checkMove(site: InstalledService): number {
   const all = runProgram(['systemctl', 'cat', units.service, units.socket]);
   if (all.match(/^\s*ExecStart\s*=/gm)?.length !== 1 || addressesIn(all).length !== 2)
     throw serviceError(
-      `you have set its ExecStart or ListenStream. Take that back: systemctl cat ${name}.service ${name}.socket shows it`,
+      `you have set its ExecStart or ListenStream. Undo that change: systemctl cat ${name}.service ${name}.socket shows it`,
     );
   if (/^\s*(?:IPAddressDeny|BindToDevice)\s*=\s*\S/m.test(runProgram(['systemctl', 'cat', units.socket])))
     throw serviceError(
@@ -63,7 +63,7 @@ function checkMove(site: InstalledService): number {
   checkLauncher();
   if (settings.proxyProtocol === 'on')
     throw serviceError(
-      `the front takes no PROXY header. Turn that off in your proxy, and run limpet service install --service ${name} --proxy-protocol off`,
+      `the front does not accept a PROXY header. Turn the protocol off in your proxy, and run limpet service install --service ${name} --proxy-protocol off`,
     );
   checkTakeover(site, 'check-restart');
   return settings.connections * settings.balancers;
@@ -113,7 +113,7 @@ export async function moveSite(moved: InstalledService): Promise<void> {
     const state =
       units.start() === null
         ? `${name} serves as before.`
-        : `${name} does not start as it was either: see journalctl -u ${name}`;
+        : `${name} does not start with its previous setup either: see journalctl -u ${name}`;
     throw serviceError([problemOf(error), ...failures, state].join('\n'));
   }
 }

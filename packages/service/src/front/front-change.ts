@@ -50,7 +50,7 @@ export class FrontChange {
       for (const port of [httpPort, httpsPort])
         if (await isInUse(`:${port}`))
           throw serviceError(
-            `another program listens on port ${port}, which the front needs: stop it for good (ss -ltnp sport = ${port} names it)`,
+            `another program listens on port ${port}, which the front needs: stop and disable it (ss -ltnp sport = ${port} names it)`,
           );
   }
 
@@ -93,11 +93,11 @@ export class FrontChange {
     checkTakeover(first, 'check-restart');
     const wasPublic = hasPublicState(name);
     say(
-      `moving ${name} behind a front, which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once${this.#aboutSessions}. Visitors fail while its app ends, and for about a second more`,
+      `moving ${name} behind a front (a shared HAProxy), which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once${this.#aboutSessions}. Requests fail while its app shuts down, and for about a second more`,
     );
     await moveSite(first);
     await this.#heldJobs?.release();
-    if (wasPublic && !hasPublicState(name)) say(`closed to other users: ${stateFolderOf(name)}`);
+    if (wasPublic && !hasPublicState(name)) say(`made private: ${stateFolderOf(name)}`);
   }
 
   /** Call it when the site has its former record again. Returns what has failed. */

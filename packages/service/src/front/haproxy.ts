@@ -102,7 +102,7 @@ export async function startFront(id: string, isForced = false): Promise<void> {
     if (now?.id === id && now.pid !== before?.pid) return;
   }
   throw serviceError(
-    `the front does not take its configuration. journalctl -u ${frontName} says:\n${new Units(frontName).readJournal(sinceMs)}`,
+    `the front does not accept its configuration. journalctl -u ${frontName} says:\n${new Units(frontName).readJournal(sinceMs)}`,
   );
 }
 

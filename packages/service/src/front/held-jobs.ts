@@ -96,7 +96,7 @@ export class HeldJobs {
       for (const job of running.filter(({ id }) => !announced.has(id))) {
         announced.add(job.id);
         this.#say(
-          `${name} has to restart, so this waits up to ${waitMinutesMax} minutes for the run of its job ${job.id}, and no new run starts. To end that run: ${this.#format('kill', [job])}`,
+          `${name} has to restart, so this waits up to ${waitMinutesMax} minutes for the run of its job ${job.id}, and no new run starts. To abort that run: ${this.#format('kill', [job])}`,
         );
       }
       if (!areDone && performance.now() < untilMs) continue;

@@ -13,7 +13,7 @@ export function lockServices(say: (line: string) => void): () => void {
     spawnSync('flock', [...flags, '3'], { env: { PATH: systemPath }, stdio: ['ignore', 'ignore', 'inherit', fd] })
       .status === 0;
   if (!lock('--nonblock')) {
-    say('waiting for another limpet service command to end');
+    say('waiting for another limpet service command to finish');
     if (!lock()) throw serviceError(`flock cannot lock ${lockFile}: install util-linux`);
   }
   return () => closeSync(fd);

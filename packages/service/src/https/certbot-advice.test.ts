@@ -60,6 +60,6 @@ describe("settings that name certbot's files", () => {
   });
 
   test('get advice if they name one version of the certificate', () => {
-    expect(advise(`${certbotFolder()}/archive/a.example/fullchain1.pem`, {})).toContain('its folder live');
+    expect(advise(`${certbotFolder()}/archive/a.example/fullchain1.pem`, {})).toContain('its live folder');
   });
 });

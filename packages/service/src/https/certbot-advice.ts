@@ -31,10 +31,10 @@ export function adviseOnCertbotFiles({ tlsCert, tlsKey, redirectPort, acmeWebroo
       "Only root can read certbot's files, and a copy made by hand misses the renewals: let a --deploy-hook of certbot copy them for this user.",
     );
   if (files.some((path) => path.includes('/archive/')))
-    advice.push("A renewal does not replace the files in certbot's archive: name those in its folder live.");
+    advice.push("A renewal does not replace the files in certbot's archive: use the files in its live folder.");
   if (files.length > 0 && redirectPort === httpPort && acmeWebroot === null)
     advice.push(
-      'Unless certbot renews through the DNS, it needs port 80: give one folder to --acme-webroot and to certbot --webroot -w.',
+      'Unless certbot renews through the DNS, it needs port 80: pass the same folder to --acme-webroot and to certbot --webroot -w.',
     );
   const instead =
     'Or let Limpet set all of that up: limpet service install --domain <name>, without the flags for TLS and ports.';

@@ -44,7 +44,7 @@ export async function orderCertificate(name: string, domains: readonly string[])
     // Without the last flag, certbot would keep an expired certificate whose renewal an uninstall has turned off.
     ...['--domains', domains.join(), '--renew-with-new-domains', '--force-renewal'],
   ]);
-  if (!isOk) throw serviceError(`certbot has got no certificate for ${domains.join(', ')}:\n${output}`);
+  if (!isOk) throw serviceError(`certbot could not get a certificate for ${domains.join(', ')}:\n${output}`);
 }
 
 /** What to do so that `certbot renew` runs regularly, or null if a timer does that. Debian, Fedora and the snap each have their own name. */

@@ -110,7 +110,7 @@ export async function probe(webroot: string, targets: readonly NamedAddress[]): 
     targets.filter((_, at) => results[at] === result).map(({ domain, address }) => `${domain} (${address})`);
   if (listOf('other').length > 0)
     throw serviceError(
-      `another server responds on port 80 of ${listOf('other').join(', ')}: point the A and AAAA records to this machine. If only this machine is led elsewhere, as by its router, give the name the address 127.0.0.1 in /etc/hosts`,
+      `another server responds on port 80 of ${listOf('other').join(', ')}: point the A and AAAA records to this machine. If only requests from this machine go elsewhere, for example because of its router, map the name to 127.0.0.1 in /etc/hosts`,
     );
   return listOf('silent').map(
     (target) =>

@@ -29,18 +29,20 @@ export const publicName = /^(?=.{1,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?
 /** The name as a certificate has it: in small ASCII letters, and without a final dot. */
 function readDomain(flag: string, text: string): string {
   if (text.includes('*'))
-    throw refusal(`${flag} ${text} is a wildcard, which cannot be proved on port 80: give each name its own ${flag}`);
+    throw refusal(
+      `${flag} ${text} is a wildcard, which cannot be validated on port 80: pass each name with its own ${flag}`,
+    );
   if (isIP(text.replace(/^\[|]$/g, '')) !== 0)
-    throw refusal(`${flag} ${text} is an address: point a host name to it, and give that name`);
+    throw refusal(`${flag} ${text} is an address: point a host name to it, and pass that name`);
   if (/[/:?#@\\]/.test(text)) {
     const url = text.includes('//') ? text : `https://${text}`;
     const host = (URL.canParse(url) && new URL(url).hostname) || 'shop.example';
-    throw refusal(`${flag} ${text} is a URL, or a part of one: give only the host name, as in ${flag} ${host}`);
+    throw refusal(`${flag} ${text} is a URL, or a part of one: pass only the host name, as in ${flag} ${host}`);
   }
   const name = domainToASCII(text.replace(/\.$/, ''));
   if (publicName.test(name)) return name;
   throw refusal(
-    `${flag} "${text}" is not a public host name: give one such as shop.example, of letters, digits, - and dots`,
+    `${flag} "${text}" is not a public host name: pass one such as shop.example, made of letters, digits, - and dots`,
   );
 }
 
@@ -71,7 +73,7 @@ export function chooseDomains(flags: ReadonlyMap<string, readonly string[]>, nam
     if (added.includes(name)) throw refusal(`give either --domain or --drop-domain for ${name}`);
     if (moved.includes(name)) throw refusal(`pass either --redirect-from or --drop-domain for ${name}`);
     if (!former.includes(name))
-      throw refusal(`--drop-domain ${name} is no name of the service, which has ${former.join(', ') || 'none'}`);
+      throw refusal(`--drop-domain ${name} is not a name of the service, which has ${former.join(', ') || 'none'}`);
   }
   const all = [...new Set([...former, ...added, ...moved])].filter((name) => !dropped.includes(name));
   const redirected = all.filter(
@@ -143,7 +145,7 @@ export function chooseStartFlags(sources: FlagSources): Flags {
   const fixed = { ...fixedFlagsOf(name, domains, hasIpv6), ...(inner && flagsBehindFront(inner)) };
   const clashes = Object.keys(fixed).filter((flag) => flag in given && given[flag]?.join() !== fixed[flag]?.join());
   if (clashes.length > 0) {
-    const drop = hadDomains ? `, or end HTTPS with --drop-domain ${domains.join()}` : '';
+    const drop = hadDomains ? `, or turn off HTTPS with --drop-domain ${domains.join()}` : '';
     throw refusal(`--domain ${domains.join()} sets ${clashes.join(' and ')} itself: leave that out${drop}`);
   }
   const { '--redirect-from': _, ...flags }: Flags = { ...kept, ...given, ...fixed };

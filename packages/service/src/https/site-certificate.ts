@@ -103,7 +103,7 @@ export class SiteCertificate {
       chownSync(pairFileOf(name), account.uid, 0);
       changes.say(`warning: ${name} serves the certificate that it has, but its renewal is not set up:`);
       for (const line of this.#obstacle.split('\n')) changes.say(`  ${line}`);
-      changes.say(`  When that is mended, run: limpet service install --name ${name}`);
+      changes.say(`  When you have fixed that, run: limpet service install --name ${name}`);
       return;
     }
     setAutorenew(name, true);

@@ -148,8 +148,8 @@ function undoChanges({ name }: ServicePlan, wasWanted: boolean, units: Units, ch
   const isBack = !isTouched || !wasWanted || units.start() === null;
   if (failures.length > 0) return `Limpet could not undo all of its changes:\n${failures.join('\n')}`;
   if (!isBack)
-    return `Limpet has undone its changes, but ${name} does not start as it was either: see journalctl -u ${name}`;
+    return `Limpet has undone its changes, but ${name} does not start with its previous setup either: see journalctl -u ${name}`;
   return isTouched && wasWanted
     ? `Limpet has undone its changes, and ${name} serves as before.`
-    : `Nothing ${changes.remains.length > 0 ? 'else ' : ''}was changed. Repair the cause, and run the command again.`;
+    : `Nothing ${changes.remains.length > 0 ? 'else ' : ''}was changed. Fix the cause, and run the command again.`;
 }

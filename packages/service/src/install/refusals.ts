@@ -59,6 +59,6 @@ export function assertCanChangeDomains(plan: ServicePlan, installed: InstalledSe
   const edited = filesOf(plan).find((file) => isUnit(file) && isChangedByHand(file, installed));
   if (edited !== undefined)
     throw serviceError(
-      `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it anew`,
+      `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it again`,
     );
 }

@@ -43,7 +43,7 @@ export function assertServes(plan: ServicePlan, given: string | null, { file, no
   const wanted = given === null ? null : join(realpathSync(workingFolderOf(plan)), given);
   if (node === realOf(plan.node) && (wanted === null || (file !== null && realOf(file) === wanted))) return;
   throw serviceError(
-    `${plan.name} starts ${file} with ${node}, and not ${wanted} with ${plan.node}: take back your change of ExecStart, which systemctl cat ${plan.name} shows`,
+    `${plan.name} starts ${file} with ${node}, and not ${wanted} with ${plan.node}: undo your change to ExecStart, which systemctl cat ${plan.name} shows`,
   );
 }
 

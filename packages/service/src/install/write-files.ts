@@ -49,7 +49,7 @@ export function compareFiles(install: InstallContext, hookCommand: string, accou
   const editedHook = edited.find((file) => isPushHook(file, plan));
   if (hookFlag !== null && editedHook !== undefined)
     throw serviceError(
-      `the ${stepNames[hookFlag]} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it anew`,
+      `the ${stepNames[hookFlag]} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it again`,
     );
   const files = all.filter((file) => !edited.includes(file));
   const outdated = files.filter((file) => asOwner(file, plan, account, () => readPresent(file.path)) !== file.text);

@@ -49,8 +49,10 @@ describe('--drop-job', () => {
   });
 
   test('refuses what fits no job, or several', () => {
-    expect(() => choose([report], [], ['node report.js'])).toThrow(`is no job of the service, which has '${report}'`);
-    expect(() => choose([`a: ${worker}`, `b: ${worker}`], [], [worker])).toThrow('fits several jobs');
+    expect(() => choose([report], [], ['node report.js'])).toThrow(
+      `is not a job of the service, which has '${report}'`,
+    );
+    expect(() => choose([`a: ${worker}`, `b: ${worker}`], [], [worker])).toThrow('matches several jobs');
     expect(() => choose([], [], ['report'])).toThrow('configuration file');
   });
 });

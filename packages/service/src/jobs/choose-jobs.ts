@@ -26,11 +26,11 @@ function findDropped(lines: readonly string[], text: string): string {
   const [found, second] = fitting;
   if (found !== undefined && second === undefined) return found;
   const flag = formatCommand(['--drop-job', text]);
-  if (found !== undefined) throw usageError(`${flag} fits several jobs: give the name of one`);
+  if (found !== undefined) throw usageError(`${flag} matches several jobs: pass the name of one`);
   throw usageError(
     lines.length === 0
-      ? `${flag} finds no job among the flags that the service keeps. Remove a job of the configuration file there, and run limpet reload`
-      : `${flag} is no job of the service, which has ${formatCommand(named)}`,
+      ? `${flag} finds no job among the service's flags. If the job is in the configuration file, remove it there, and run limpet reload`
+      : `${flag} is not a job of the service, which has ${formatCommand(named)}`,
   );
 }
 

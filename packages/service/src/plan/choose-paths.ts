@@ -41,7 +41,7 @@ function readOwnPath(flag: string, text: string, folder: string, appFile: string
   const path = whole === folder || whole === real ? '.' : (pathBelow(folder, whole) ?? pathBelow(real, whole));
   if (path === null)
     throw usageError(
-      `${flag} takes a path in ${folder}. To let the app write ${whole}, give that to its user with chown -R`,
+      `${flag} takes a path in ${folder}. To let the app write ${whole}, make the app's user its owner with chown -R`,
     );
   if (!isListable(path)) throw usageError(`${flag} cannot take ${JSON.stringify(text)}: rename it`);
   const isCode =

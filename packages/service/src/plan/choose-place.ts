@@ -40,7 +40,9 @@ export function choosePlace(call: Invocation, installed: Service | undefined, fo
   const name = call.flags.get('--name')?.[0] ?? installed?.name ?? nameOf(folder);
   if (name === frontName) throw usageError(`${name} is the name of the front: choose another with --name`);
   if (!namePattern.test(name))
-    throw usageError(`"${name}" cannot name a service: give --name a small letter, then up to 30 more, digits or -`);
+    throw usageError(
+      `"${name}" cannot name a service: pass --name a lowercase letter followed by up to 30 lowercase letters, digits or -`,
+    );
   if (/[\p{Cc}\\]|\s$/u.test(folder)) throw usageError(`systemd cannot work in "${folder}": rename the folder`);
   return { name, folder, hasReleases: call.flags.has('--git') || existsSync(repositoryOf(name)) };
 }

@@ -53,7 +53,7 @@ function chooseTest(
   if (!hasReleases) throw usageError('--test is for the pushes of --git. Without them, use limpet deploy --test');
   if (nodes === 1 && keepOld === 0)
     throw usageError(
-      "the app runs on one node, and the test of a push would start a second process beside it, so one may overwrite what the other has saved. If all the app's data is in a database, install with --nodes 2, or accept that with --keep-old 1m. Otherwise install with --no-test",
+      "the app runs on one node, and the test of a push would start a second process beside it, so one may overwrite what the other has saved. If all the app's data is in a database, install with --nodes 2, or accept the risk with --keep-old 1m. Otherwise install with --no-test",
     );
   return test;
 }

@@ -39,7 +39,7 @@ export function assertLosesNoFlag(typed: Invocation, kept: Flags): void {
   const rest = typed.rest.length === 0 ? [] : ['--', ...typed.rest];
   throw usageError(
     [
-      `the service would lose ${formatCommand(wordsOfFlags(lost))}, because a command that names the app sets all flags anew. To keep that, run:`,
+      `the service would lose ${formatCommand(wordsOfFlags(lost))}, because a command that names the app replaces all flags. To keep that, run:`,
       `  ${formatCommand(['limpet', 'service', 'install', ...typed.words, ...wordsOfFlags(complete), ...rest])}`,
       `To remove it, add ${formatCommand(drops.flatMap((one) => ['--drop', one]))} to your command. Nothing was changed.`,
     ].join('\n'),

@@ -67,7 +67,7 @@ export class DataCheck {
     if (paths.length === 0) return false;
     const command = ['git', 'push', ...paths.flatMap((path) => ['-o', `leave=${path}`]), ...pushWords];
     this.#change.say(
-      `Then push again. To go on without it, add these options to your push, or run: ${formatCommand(command)}`,
+      `Then push again. To continue without it, add these options to your push, or run: ${formatCommand(command)}`,
     );
     return true;
   }
@@ -112,7 +112,7 @@ export class DataCheck {
     if (paths.length === 0) return;
     say(
       service === undefined
-        ? `To keep it, stop the app, move that to ${join(folder, 'shared')}, leave a link in its place, and add its path to ${sharedListOf(folder)}`
+        ? `To keep it, stop the app, move that to ${join(folder, 'shared')}, leave a symlink in its place, and add its path to ${sharedListOf(folder)}`
         : `To keep it, run on the server, as root: ${formatInstall(service.name, '--shared', paths)}`,
     );
     const serving = realOf(site.current);
@@ -125,7 +125,7 @@ export class DataCheck {
     const unlinked = paths.filter((path) => readSharedList(folder).some((one) => one.path === path));
     if (unlinked.length > 0)
       say(
-        `The releases share ${formatNames(unlinked)} already, but the app has replaced the link. If that happens again, let the app keep it in a folder of its own, and share that folder.`,
+        `The releases share ${formatNames(unlinked)} already, but the app has replaced the symlink. If that happens again, let the app keep it in a folder of its own, and share that folder.`,
       );
   }
 
@@ -148,7 +148,7 @@ export class DataCheck {
     const added = this.#leaveList.save();
     if (added.length > 0)
       this.#change.say(
-        `Later pushes leave ${formatNames(added)} too. To end that, delete the line in ${this.#leaveList.file}.`,
+        `Later pushes leave ${formatNames(added)} too. To stop that, delete the line in ${this.#leaveList.file}.`,
       );
     return withData;
   }

@@ -130,10 +130,10 @@ function reportMissing({ repository, commit, say }: Push, release: string): void
   const remedy = 'Unless the build fetches them, commit them as ordinary files.';
   if (empty.length > 0)
     say(
-      `warning: these submodules are empty, because a push does not bring their files: ${formatNames(empty)}. ${remedy}`,
+      `warning: these submodules are empty, because a push does not include their files: ${formatNames(empty)}. ${remedy}`,
     );
   if (pointers.length > 0)
-    say(`warning: a push brings only the pointers of Git LFS for these files: ${formatNames(pointers)}. ${remedy}`);
+    say(`warning: a push includes only the Git LFS pointers for these files: ${formatNames(pointers)}. ${remedy}`);
 }
 
 /** Returns whether the release is built, can start, and lacks no data. */
@@ -184,7 +184,7 @@ async function migrateAndTest(push: Push, release: string, links: SharedLinks, c
     const replaced = shared.filter((path) => statOf(join(release, path)) && !isLinkToShared(release, path));
     if (replaced.length > 0) {
       say(
-        `Nothing was deployed: the migration has put its own copy in place of the shared ${formatNames(replaced)}. Let it change the file that the link leads to, or keep the file in a shared folder.`,
+        `Nothing was deployed: the migration has put its own copy in place of the shared ${formatNames(replaced)}. Let it change the file that the symlink points to, or keep the file in a shared folder.`,
       );
       return false;
     }
@@ -217,7 +217,7 @@ function prune({ say }: Push, release: string): void {
   const left = pruneRelease(release);
   if (left !== null)
     say(
-      `The release ${basename(release)} is pruned. No push or build has made these files, so they stay in ${left.folder}: ${formatNames(groupFiles(left.folder, left.files, []).names)}`,
+      `The release ${basename(release)} is pruned. No push or build has created these files, so they stay in ${left.folder}: ${formatNames(groupFiles(left.folder, left.files, []).names)}`,
     );
 }
 

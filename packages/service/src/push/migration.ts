@@ -21,7 +21,7 @@ const chunkBytes = 65_536;
 const logOf = ({ folder }: PushSite): string => join(folder, 'migration.log');
 const markFileOf = ({ folder }: PushSite): string => join(folder, 'migration.mark');
 
-export const staysMigrated = 'The database stays migrated: Limpet takes no migration back.';
+export const staysMigrated = 'The database stays migrated: Limpet does not undo migrations.';
 
 /** Whether the push of this release has run the migration to its end. */
 export const hasMigrated = (release: string): boolean => existsSync(besideRelease('migrated', release));
@@ -45,7 +45,7 @@ export function reportMigration(site: PushSite, say: Say): void {
   const pids = findMigration(site);
   if (pids.length > 0)
     say(
-      `The migration of an earlier push still runs, and this push waits for it. Its output is in ${logOf(site)}. To end it, run on the server: kill ${pids.join(' ')}`,
+      `The migration of an earlier push is still running, and this push waits for it. Its output is in ${logOf(site)}. To abort it, run on the server: kill ${pids.join(' ')}`,
     );
 }
 
@@ -79,7 +79,7 @@ export async function migrate(site: PushSite, release: string, line: string, say
   const { code } = await follow(log, command.exited).finally(() => closeSync(log));
   if (code !== 0) {
     say(
-      `Nothing was deployed: the migration has exited with ${code}. What it has changed before that stays. Its output is in ${logOf(site)}. To push without it, run git push -o no-migrate`,
+      `Nothing was deployed: the migration has exited with ${code}. Any changes that it has already made remain. Its output is in ${logOf(site)}. To push without it, run git push -o no-migrate`,
     );
     return false;
   }

@@ -28,7 +28,8 @@ export interface RestoredRelease {
 }
 
 const pollMs = 1_000;
-const quickerWay = 'This command waits for its end. While it moves users, limpet rollback takes it back at once.';
+const quickerWay =
+  'This command waits for it to finish. While it is moving users, limpet rollback rolls it back at once.';
 
 /** Makes the release before the last push the current one. Throws LIMPET_SERVICE if it cannot, and leaves the links as they were. */
 export async function restorePrevious(request: RollbackRequest): Promise<RestoredRelease> {
@@ -39,7 +40,7 @@ export async function restorePrevious(request: RollbackRequest): Promise<Restore
   try {
     const [current, previous] = [realOf(site.current), realOf(join(site.folder, 'previous'))];
     if (current === null || previous === null)
-      throw refusal(`${site.folder} has no previous release. Push the commit that is to serve`);
+      throw refusal(`${site.folder} has no previous release. Push the commit that you want to serve`);
     // The push may have brought the repair, or taken the broken release back by itself.
     if (current !== meant && current !== previous)
       throw refusal(
@@ -88,7 +89,9 @@ async function restore(request: RollbackRequest, current: string, previous: stri
   const verdict = await site.switchTo(previous, (before) => chooseCommand(before, previous, appWords), say);
   if (verdict === 'rejected' || verdict === 'unknown') {
     site.point('current', withdrawn);
-    throw refusal(`the cluster has not taken ${basename(previous)}, so current points to ${basename(withdrawn)} again`);
+    throw refusal(
+      `the cluster has not accepted ${basename(previous)}, so current points to ${basename(withdrawn)} again`,
+    );
   }
   new DataCheck(change, withdrawn, null).reportWithdrawn(previous);
   return { release: previous, isServing: verdict === 'serves', isChanged: true };

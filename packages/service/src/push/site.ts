@@ -113,7 +113,7 @@ export class PushSite {
     this.point('current', release);
     if (before === null) {
       say(
-        'No cluster can take this release now. It is installed, and is served from the next start on: restart the service.',
+        'No cluster can run this release now. It is installed, and will be served from the next start: restart the service.',
       );
       return 'installed';
     }

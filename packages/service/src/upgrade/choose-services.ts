@@ -32,7 +32,7 @@ async function findService(call: Invocation): Promise<Service> {
   const service = target.kind === 'here' ? readServices().find((one) => one.runDir === runDir) : target.service;
   if (service !== undefined) return service;
   throw serviceError(
-    'limpet upgrade works only for a service that limpet service install has made. For any other cluster, run limpet stop and then limpet start, which keeps its sessions',
+    'limpet upgrade works only for a service that limpet service install has created. For any other cluster, run limpet stop and then limpet start, which keeps its sessions',
   );
 }
 
@@ -57,7 +57,7 @@ async function upgradeAll(call: Invocation): Promise<ExitCode> {
   if (damaged !== undefined)
     throw serviceError(`${damaged} is damaged: restore it, or install that service again. Nothing was changed.`);
   const services = readServices().toSorted((one, other) => one.name.localeCompare(other.name, 'en'));
-  if (services.length === 0) throw serviceError('limpet service install has made no service on this machine');
+  if (services.length === 0) throw serviceError('limpet service install has not created any service on this machine');
   const say = sayOf(call);
   // `--restart` must not start a service that its owner has stopped.
   const withoutRestart = { ...call, flags: new Map([...call.flags].filter(([flag]) => flag !== '--restart')) };
@@ -70,7 +70,7 @@ async function upgradeAll(call: Invocation): Promise<ExitCode> {
       continue;
     }
     const later = services.slice(at + 1).map((one) => one.name);
-    const stopped = `The upgrade has stopped at ${name}${later.length === 0 ? '' : `, and has not touched ${later.join(', ')}`}. When the cause is gone, run limpet upgrade --all again.`;
+    const stopped = `The upgrade has stopped at ${name}${later.length === 0 ? '' : `, and has not touched ${later.join(', ')}`}. Fix the cause, and then run limpet upgrade --all again.`;
     const code = await upgradeAndAdvise(service, isRunning ? call : withoutRestart).catch((error: unknown) => {
       throw serviceError(`${problemOf(error)}\n${stopped}`);
     });

@@ -36,7 +36,7 @@ export async function replaceSupervisor(units: Units): Promise<void> {
   while (isThisAttempt() && units.isStarting) await sleep(pollMs);
   if (isThisAttempt() && units.isActive) return;
   throw serviceError(
-    `the new supervisor does not start. journalctl -u ${units.service} says:\n${units.readJournal(sinceMs)}\nThe old balancers and workers go on serving until --orphan-timeout has passed, which is 10 minutes by default. systemd tries again meanwhile. Repair the cause, and run limpet upgrade again.`,
+    `the new supervisor does not start. journalctl -u ${units.service} says:\n${units.readJournal(sinceMs)}\nThe old balancers and workers keep serving until --orphan-timeout has passed, which is 10 minutes by default. systemd tries again meanwhile. Fix the cause, and run limpet upgrade again.`,
   );
 }
 

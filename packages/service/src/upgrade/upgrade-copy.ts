@@ -93,7 +93,7 @@ async function goBack(
 ): Promise<string> {
   const { name } = service;
   const failures = linked.undo();
-  if (failures.length > 0) return `Limpet could not give ${name} its former copy back:\n${failures.join('\n')}`;
+  if (failures.length > 0) return `Limpet could not restore the previous copy for ${name}:\n${failures.join('\n')}`;
   const keeps = `${name} keeps Limpet ${attempt(() => versionOf(service.command), 'as it was')}`;
   if (!isRunning) {
     units.stop();

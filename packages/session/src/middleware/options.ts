@@ -82,7 +82,7 @@ const cookieRules: Readonly<Record<keyof CookieOptions, OptionRule>> = {
 const foreignOptions: Readonly<Record<string, string>> = {
   secret: 'leave it out: the keys belong to the cluster (limpet start --secret-file)',
   resave: 'leave it out: only what changed is written',
-  saveUninitialized: 'leave it out: a session that stays empty is never made',
+  saveUninitialized: 'leave it out: a session that stays empty is never created',
   store: 'leave it out: limpet start --store chooses',
   genid: 'leave it out: an id says where its session lives',
   proxy: 'leave it out: the balancer says whether the request came over TLS',

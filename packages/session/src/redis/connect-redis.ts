@@ -55,7 +55,7 @@ const sharing = (prefix: string): string =>
   `this app's sessions stay in connect-redis' keys (${prefix}*), so machines with connect-redis and a rollback see them too. When connect-redis is gone for good, start with --connect-redis move. If those keys are another app's, start with --connect-redis ignore`;
 
 const moving = (prefix: string): string =>
-  `Limpet takes the sessions in connect-redis' keys (${prefix}*) for this app's, and moves each out when it is used. If a machine still runs connect-redis, start with --connect-redis share. If those keys are another app's, start with --connect-redis ignore`;
+  `Limpet assumes that the sessions in connect-redis' keys (${prefix}*) are this app's, and moves each out when it is used. If a machine still runs connect-redis, start with --connect-redis share. If those keys are another app's, start with --connect-redis ignore`;
 
 const leavesAlone = (prefix: string): string =>
   `store.all, store.clear and sessions.destroyAll leave some sessions in connect-redis' keys (${prefix}*) alone, because nothing shows that they are this app's. If they are, start with --connect-redis share or move`;

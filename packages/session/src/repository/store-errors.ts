@@ -113,7 +113,7 @@ export class StoreErrors {
   /** A change that was acknowledged to a client is permanently lost. */
   lost(why: string): void {
     this.#counters.lost += 1;
-    this.#report(`a change is lost that was answered as saved: ${why}`);
+    this.#report(`a change that was acknowledged as saved is lost: ${why}`);
   }
 
   read(): RepositoryCounters {

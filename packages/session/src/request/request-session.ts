@@ -382,7 +382,7 @@ export class RequestSession implements FacadeOwner {
     assertChangeable(scope, name);
     if (this.#engine.sealer !== undefined) this.#assertHeadNotSent('changed'); // The head carries the session.
     if (!this.#isFinished) return false;
-    const lost = `session attribute "${name}" was changed after the response had ended: the change is lost; change it before`;
+    const lost = `session attribute "${name}" was changed after the response had ended: the change is lost; change it before the response ends`;
     warnOnce('LIMPET_LATE_CHANGE', lost);
     return true;
   }
