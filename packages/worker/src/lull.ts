@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isPollTarget } from '@limpet/core';
-import type { RunningRequest } from './admission/admission.ts';
+import type { RunningRequest } from './admission/running-requests.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 
 /** A request that is waited for may become one that need not end, such as an event stream. That is noticed after this time. */

@@ -2,7 +2,7 @@ import { url as inspectorUrl } from 'node:inspector';
 import { performance } from 'node:perf_hooks';
 import { beatMs, numberOf, type ProcessUsage, type View } from '@limpet/core';
 import { every, type ProcessGroup, processPace, watchUsage } from '@limpet/system';
-import type { RunningRequests } from './admission/admission.ts';
+import type { RunningRequests } from './admission/running-requests.ts';
 import type { MemoryFindings } from './app-memory/memory-findings.ts';
 import type { SessionFindings } from './app-sessions/session-findings.ts';
 import type { ControlClient, ViewFeed } from './control/control-client.ts';

@@ -1,4 +1,4 @@
-import type { RunningRequest } from './admission/admission.ts';
+import type { RunningRequest } from './admission/running-requests.ts';
 import type { AppRequestHandler } from './admission/worker-request.ts';
 import type { ControlClient } from './control/control-client.ts';
 import type { ExtraPorts } from './listen/extra-ports.ts';

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs';
 import type { RequestId } from '@limpet/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { RunningRequests } from './admission/admission.ts';
+import { RunningRequests } from './admission/running-requests.ts';
 import { GracefulStop } from './stop.ts';
 
 /** A worker that has got SIGTERM. The test controls its clock, and its link to the supervisor. */

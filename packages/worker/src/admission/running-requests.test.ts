@@ -1,6 +1,6 @@
 import type { RequestId } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { RunningRequests } from './admission.ts';
+import { RunningRequests } from './running-requests.ts';
 
 const [first, second] = ['a', 'b'].map((digit) => digit.repeat(32) as RequestId) as [RequestId, RequestId];
 const runOf = (request: RequestId) => ({ request, response: null, isLingering: false, at: 0 });
