@@ -19,7 +19,7 @@ import { welcomeBalancers } from '../welcome.ts';
  * So it only has to replace them all. Nothing is stored: the command begins every upgrade with a new supervisor.
  */
 
-export type UpgradeContext = ReloadContext & StatusContext & ClusterWith<'test' | 'inheritance'>;
+export type ReplacementContext = ReloadContext & StatusContext & ClusterWith<'test' | 'inheritance'>;
 
 /** How long a balancer may take to send its pins. */
 const pinsMs = failureTime(3_000);
@@ -43,7 +43,7 @@ export function findUnfinished(
     : `the canary ${canary} runs: first run limpet canary promote ${canary}, or limpet canary recall ${canary}`;
 }
 
-const findOwnUnfinished = (cluster: UpgradeContext): string | null =>
+const findOwnUnfinished = (cluster: ReplacementContext): string | null =>
   findUnfinished(describeCluster(cluster, 'text'), cluster.test !== null);
 
 /**
@@ -57,10 +57,10 @@ export async function findRefusedFile(cluster: ClusterWith<'control'>): Promise<
   return replies.find((reply) => reply?.file && (reply.writtenSinceMs ?? 0) <= lastRecall.atMs)?.file ?? null;
 }
 
-const isStopping = (cluster: UpgradeContext): boolean => isEnding(cluster) || cluster.stop.hasBegun;
+const isStopping = (cluster: ReplacementContext): boolean => isEnding(cluster) || cluster.stop.hasBegun;
 
 /** Tells the log, and the command that follows the upgrade. */
-function warn(cluster: UpgradeContext, warning: Reason): void {
+function warn(cluster: ReplacementContext, warning: Reason): void {
   const { upgrade } = cluster;
   if (upgrade === null || upgrade.warnings.length >= warningsMax) return;
   cluster.upgrade = { ...upgrade, warnings: [...upgrade.warnings, warning] };
@@ -68,7 +68,7 @@ function warn(cluster: UpgradeContext, warning: Reason): void {
 }
 
 /** Begins to replace the balancers, and then the workers. The status shows the progress. Throws LIMPET_BAD_COMMAND. */
-export function beginUpgrade(cluster: UpgradeContext): void {
+export function beginUpgrade(cluster: ReplacementContext): void {
   if (cluster.phase !== 'ready') throw badCommand('the cluster is starting or stopping');
   refuseDuringStop(cluster);
   if (cluster.upgrade !== null) throw badCommand('another limpet upgrade has begun');
@@ -96,7 +96,7 @@ export function beginUpgrade(cluster: UpgradeContext): void {
 }
 
 /** A restart or a deploy may replace the processes that a failed upgrade has left. */
-function whenRepaired(cluster: UpgradeContext, old: readonly RunningChild[], finish: () => void): void {
+function whenRepaired(cluster: ReplacementContext, old: readonly RunningChild[], finish: () => void): void {
   const { desired, state, environment } = cluster;
   const stop = environment.pace.every(repairCheckMs, () => {
     const isWhole = desired.main.nodes.every((node) => !desired.wants(node) || state.ring.includes(node));
@@ -107,7 +107,7 @@ function whenRepaired(cluster: UpgradeContext, old: readonly RunningChild[], fin
 }
 
 /** Resolves when the last old process has ended, or with the reason why the upgrade stops. */
-async function replaceAll(cluster: UpgradeContext, enter: EnterStep): Promise<Reason | null> {
+async function replaceAll(cluster: ReplacementContext, enter: EnterStep): Promise<Reason | null> {
   const { balancers, control, options } = cluster;
   // A balancer sends its pins at a supervisor's welcome, so they are all here when it has answered.
   await Promise.all(control.of('balancer').map((peer) => control.ask(peer, { kind: 'probe' }, pinsMs)));
@@ -135,14 +135,14 @@ async function replaceAll(cluster: UpgradeContext, enter: EnterStep): Promise<Re
 }
 
 /** A node keeps its release, but an app may have been edited in place. */
-async function warnOfEdits(cluster: UpgradeContext): Promise<void> {
+async function warnOfEdits(cluster: ReplacementContext): Promise<void> {
   const file = (await checkModules(cluster, cluster.desired.main.nodes)).find((reply) => reply?.file)?.file;
   if (!file) return;
   const effect = 'has changed since the workers started, and the new workers run the app as it is on disk now';
   warn(cluster, { text: `${file} ${effect}`, open: `the app's code ${effect}` });
 }
 
-async function replaceWorkers(cluster: UpgradeContext, enter: EnterStep): Promise<Reason | null> {
+async function replaceWorkers(cluster: ReplacementContext, enter: EnterStep): Promise<Reason | null> {
   const old = cluster.workers.processes;
   cluster.workers.onCut = (node, text) => {
     if (cluster.upgrade?.step === 'workers')
@@ -163,6 +163,6 @@ async function replaceWorkers(cluster: UpgradeContext, enter: EnterStep): Promis
 }
 
 /** Resolves when the condition holds, or the cluster ends. */
-async function until(cluster: UpgradeContext, isMet: () => boolean): Promise<void> {
+async function until(cluster: ReplacementContext, isMet: () => boolean): Promise<void> {
   while (!isEnding(cluster) && !isMet()) await sleep(operationTickMs);
 }
