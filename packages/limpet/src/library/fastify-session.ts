@@ -46,7 +46,7 @@ export function limpet(options?: SchemaOptions): LimpetOptions {
   };
   const idGenerator: LimpetOptions['idGenerator'] = (request) => {
     isInUse ||= (Reflect.get(request ?? {}, 'sessionStore') ?? shown) === shown;
-    if (!isInUse) currentRuntime()?.reportReplacedStore?.();
+    if (!isInUse) currentRuntime()?.reportReplacedStore();
     return store.begin(request?.raw as IncomingMessage);
   };
   return {

@@ -40,7 +40,13 @@ function arrive({ isOver = false, isOfSocket = false } = {}) {
   };
   const runtime = { contract, version, path: 'worker', node: 'n1', engine, cookieName: 'limpet', headerName: null };
   Object.assign(globalThis, {
-    [runtimeSymbol]: { ...runtime, contextOf: () => context, placement: () => null, diedAgoMs: () => null },
+    [runtimeSymbol]: {
+      ...runtime,
+      noteSessions() {},
+      contextOf: () => context,
+      placement: () => null,
+      diedAgoMs: () => null,
+    },
   });
   const req = new IncomingMessage(new Socket());
   const handled: unknown[] = [];

@@ -205,7 +205,14 @@ describe('the options and the runtime of session()', () => {
   test('refuses a cookie or header that the balancers do not look for, and names the remedy', () => {
     const holder = globalThis as { [runtimeSymbol]?: unknown };
     try {
-      holder[runtimeSymbol] = { contract, version, path: '', cookieName: 'JSESSIONID', headerName: 'x-session-id' };
+      holder[runtimeSymbol] = {
+        contract,
+        version,
+        noteSessions() {},
+        path: '',
+        cookieName: 'JSESSIONID',
+        headerName: 'x-session-id',
+      };
       expect(problems({ name: 'JSESSIONID', header: 'X-Session-Id' })).toBe('accepted');
       expect(problems({ name: 'sid', header: 'X-Sid' })).toBe(
         'session(): name: the balancers look for the cookie JSESSIONID: leave it out, or limpet start --cookie sid; header: the balancers look for x-session-id: limpet start --session-header X-Sid',

@@ -141,7 +141,7 @@ export const requestSessionOf = (req: IncomingMessage): RequestSession | null =>
 export function session(options: SessionOptions = {}): SessionMiddleware {
   const runtime = currentRuntime();
   checkOptions(options, runtime);
-  runtime?.noteSessions?.();
+  runtime?.noteSessions();
   if (options.index !== undefined) indexBy(options.index);
   declareSchema(options);
   return (req, res, next) => {
@@ -303,7 +303,7 @@ class HttpSession implements ResponseHooks, Participant {
   }
 
   makeCookie(): ResponseCookie {
-    const secure = this.#options.cookie?.secure ?? currentRuntime()?.secureCookie ?? 'auto';
+    const secure = this.#options.cookie?.secure ?? 'auto';
     return new ResponseCookie({ ...this.#cookieOptions(), secure }, prefixOf(this.cookieName), this.refuse);
   }
 

@@ -20,7 +20,6 @@ const openClient = () => {
       engine,
       cookieName: 'sid',
       isRedisUrl: true,
-      secureCookie: 'auto',
       now: () => now,
     });
     return (session) => {
@@ -66,7 +65,7 @@ describe('the cookie that names the last process', () => {
     const engine = { doubt: (_: SessionId, wasElsewhere?: boolean) => void doubts.push(wasElsewhere) };
     const context = { session: id, participant: { held: () => null } } as unknown as Context;
     const meet = (cookie?: string): string =>
-      new LastProcessCookie({ engine, cookieName: 'sid', isRedisUrl: true, secureCookie: false }).meet(
+      new LastProcessCookie({ engine, cookieName: 'sid', isRedisUrl: true }).meet(
         { headers: { cookie } } as IncomingMessage,
         context,
       )();
@@ -97,7 +96,6 @@ describe('with memcached or an own Redis client', () => {
     const last = new LastProcessCookie({
       engine: { doubt },
       cookieName: 'sid',
-      secureCookie: false,
       isRedisUrl: false,
     });
     const context = { session: id, participant: { held: () => held }, response: { statusCode } } as unknown as Context;
