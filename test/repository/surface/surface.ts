@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
+import { knownFlags } from '@limpet/cli-base/line/command';
 import { errorTable } from '@limpet/core';
 import { commands, exitCodeOf } from '../../../packages/cli/src/cli.ts';
-import { knownFlags } from '../../../packages/cli-base/src/line/command.ts';
 import { environmentOf, flagOf, optionNames, options } from '../../../packages/config/src/options/options.ts';
 import { formatSamples, metrics, typeOf } from '../../../packages/supervisor/src/cluster/admin/prometheus.ts';
 import { routes } from '../../../packages/supervisor/src/cluster/admin/routes.ts';

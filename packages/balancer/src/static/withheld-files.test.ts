@@ -75,10 +75,10 @@ test('withholds private files, and logs the reason for each', async () => {
   database.exec('pragma journal_mode = wal; create table users (name)');
   const files = {
     '.git/config': ['', 'dot'],
-    'index.PHP': ['', 'program'],
+    'index.PHP': ['', 'script'],
     'dump.sql.gz': ['', 'database'],
     'db.json': ['', 'database'],
-    'site.key': ['', 'keys'],
+    'site.key': ['', 'key file'],
     'about.html~': ['', 'backup'],
     'limpet.config.yaml': ['', 'configuration'],
     'package-lock.json': ['', 'package'],

@@ -26,7 +26,7 @@ test("trusts what Node trusts, and the pool's own file too", () => {
 test('refuses a missing file or one without a certificate by name', () => {
   const key = file('one.key.pem');
   expect(() => trustOf({ caFile: key, isVerified: true })).toThrow(
-    `the TLS file ${key} cannot be used: it has no cert`,
+    `the TLS file ${key} cannot be used: it has no PEM certificate`,
   );
   const missing = file('nobody.pem');
   expect(() => trustOf({ caFile: missing, isVerified: true })).toThrow('it does not exist');
