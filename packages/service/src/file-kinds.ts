@@ -1,6 +1,7 @@
-import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
+import { constants, existsSync, readSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
+import { openDescriptor } from '@limpet/system';
 import { statOf } from './changes.ts';
 import { isNextFile } from './next-output.ts';
 
@@ -34,12 +35,8 @@ export function readHead(file: string): string {
   const head = Buffer.alloc(16);
   try {
     // A pipe without a writer would never open.
-    const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
-    try {
-      return head.toString('latin1', 0, readSync(fd, head));
-    } finally {
-      closeSync(fd);
-    }
+    using opened = openDescriptor(file, constants.O_RDONLY | constants.O_NONBLOCK);
+    return head.toString('latin1', 0, readSync(opened.fd, head));
   } catch {
     return '';
   }

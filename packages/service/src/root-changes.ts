@@ -1,12 +1,10 @@
 import {
   chmodSync,
   chownSync,
-  closeSync,
   constants,
   fstatSync,
   lstatSync,
   mkdirSync,
-  openSync,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -21,6 +19,7 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findUntrusted } from '@limpet/config';
+import { openDescriptor } from '@limpet/system';
 import { type Changes, statOf } from './changes.ts';
 import { type Account, asUser, runProgram, serviceError } from './machine.ts';
 
@@ -35,13 +34,9 @@ const pathOnly = 0o10000000;
 /** Calls `act` with a name that keeps meaning this very file. Returns undefined if the path is missing, or has a link. */
 function withPinned<Result>(path: string, act: (pinned: string, stat: Stats) => Result): Result | undefined {
   if (statOf(path) === undefined) return undefined;
-  const fd = openSync(path, pathOnly | constants.O_NOFOLLOW);
-  try {
-    const [pinned, stat] = [`/proc/self/fd/${fd}`, fstatSync(fd)];
-    return stat.isSymbolicLink() || readlinkSync(pinned) !== path ? undefined : act(pinned, stat);
-  } finally {
-    closeSync(fd);
-  }
+  using file = openDescriptor(path, pathOnly | constants.O_NOFOLLOW);
+  const [pinned, stat] = [`/proc/self/fd/${file.fd}`, fstatSync(file.fd)];
+  return stat.isSymbolicLink() || readlinkSync(pinned) !== path ? undefined : act(pinned, stat);
 }
 
 /** For a step that makes, renames or deletes the last name of `path`, and so follows no link there. */

@@ -1,4 +1,5 @@
 export { clockZeroNow, clusterClock, machineMs } from './cluster-clock.ts';
+export { openDescriptor } from './descriptor.ts';
 export {
   closeHighDescriptor,
   listenFd,

@@ -81,6 +81,10 @@ export class FileReader {
     this.#fd = null;
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   async #readInTurn(queue: ReadQueue, from: number, to: number, use: (piece: Buffer) => void): Promise<boolean> {
     const buffer = await queue.take();
     try {

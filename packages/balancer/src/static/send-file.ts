@@ -79,7 +79,7 @@ export async function sendFile(
   { from, to }: Span,
 ): Promise<'done' | 'cut' | 'changed'> {
   if (down.sendKnown?.(head)) return 'done';
-  const reader = new FileReader(file);
+  using reader = new FileReader(file);
   let at = from;
   let [isFull, hasLeft] = [false, down.isGone];
   let wake = (): void => {};
@@ -101,19 +101,15 @@ export async function sendFile(
     isFull = !sendBorrowed(down, piece);
     if (at === to) down.end();
   };
-  try {
-    while (at < to && !hasLeft) {
-      if (isFull)
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      else if (!(await reader.read(at, to, send))) {
-        file.resolvedAtMs = Number.NEGATIVE_INFINITY;
-        return at === from ? 'changed' : 'cut';
-      }
+  while (at < to && !hasLeft) {
+    if (isFull)
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+    else if (!(await reader.read(at, to, send))) {
+      file.resolvedAtMs = Number.NEGATIVE_INFINITY;
+      return at === from ? 'changed' : 'cut';
     }
-  } finally {
-    reader.close();
   }
   if (at - from === file.stats.size) file.readAtMs = performance.now();
   return at === to || down.isGone ? 'done' : 'cut';

@@ -203,14 +203,10 @@ function linesOf(type: string, isUpload: boolean): readonly string[] {
 
 /** Null if the file has changed. */
 async function readStart(file: FileState): Promise<string | null> {
-  const reader = new FileReader(file);
+  using reader = new FileReader(file);
   let start: string | null = null;
-  try {
-    await reader.read(0, Math.min(sniffedBytes, file.stats.size), (piece) => {
-      start = piece.toString('latin1');
-    });
-    return start;
-  } finally {
-    reader.close();
-  }
+  await reader.read(0, Math.min(sniffedBytes, file.stats.size), (piece) => {
+    start = piece.toString('latin1');
+  });
+  return start;
 }

@@ -3,10 +3,11 @@
  * launcher: it reads what the launcher would run. Where that would omit something, such as a build step, it names the start with `--as-is`.
  */
 
-import { closeSync, existsSync, openSync, readSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, readSync, realpathSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, extname, join, resolve } from 'node:path';
 import type { ReleaseLink } from '@limpet/config';
 import { didYouMean, formatAsIsStart, LimpetError } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 import { scriptEndingPattern } from '../line/arguments.ts';
 import { formatCommand, parseCommand, splitCommands } from '../line/shell-line.ts';
 import {
@@ -415,9 +416,8 @@ const joinFlag = (flag: Words): Words => (flag[0]?.startsWith('--') ? [flag.join
 function readHead(file: string): string {
   const bytes = Buffer.alloc(headBytes);
   try {
-    const fd = openSync(file, 'r');
-    const length = readSync(fd, bytes);
-    closeSync(fd);
+    using opened = openDescriptor(file, 'r');
+    const length = readSync(opened.fd, bytes);
     return new TextDecoder().decode(bytes.subarray(0, length)).replaceAll('\r\n', '\n');
   } catch {
     return '';

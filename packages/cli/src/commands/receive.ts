@@ -72,7 +72,7 @@ export const receive: Command = {
     const pushOptions = readPushOptions(environment);
     const refspec = `${isForced(repository, update) ? '+' : ''}${commit.slice(0, 12)}:${branch}`;
     dropGitVariables();
-    const unlock = await lockPushes(() => {
+    using _lock = await lockPushes(() => {
       screen.out('Another push is being deployed. This one waits for it.');
       reportMigration(site, screen.out);
     });
@@ -106,7 +106,6 @@ export const receive: Command = {
       return isDeployed ? 0 : 1;
     } finally {
       await pushed.finish(isDeployed);
-      unlock();
     }
   },
 };

@@ -1,5 +1,6 @@
-import { closeSync, openSync, readSync } from 'node:fs';
+import { readSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 import { parse } from 'dotenv';
 import { show } from '../parsing/fields.ts';
 import { kib, mib } from '../parsing/quantities.ts';
@@ -22,15 +23,11 @@ export const notUtf8 = 'is not UTF-8: save the file as UTF-8';
  */
 export function readText(path: string): string {
   const bytes = Buffer.allocUnsafe(textBytesMax + 1);
-  const fd = openSync(path, 'r');
-  try {
-    for (let length = 0; length < bytes.length;) {
-      const count = readSync(fd, bytes, length, bytes.length - length, null);
-      if (count === 0) return decodeText(bytes.subarray(0, length));
-      length += count;
-    }
-  } finally {
-    closeSync(fd);
+  using file = openDescriptor(path, 'r');
+  for (let length = 0; length < bytes.length;) {
+    const count = readSync(file.fd, bytes, length, bytes.length - length, null);
+    if (count === 0) return decodeText(bytes.subarray(0, length));
+    length += count;
   }
   throw new Error(`it is larger than ${textBytesMax / mib} MiB`);
 }

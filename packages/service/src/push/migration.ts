@@ -1,10 +1,10 @@
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt } from '@limpet/core';
-import { createMark, ProcessGroup, ShellCommand } from '@limpet/system';
+import { createMark, openDescriptor, ProcessGroup, ShellCommand } from '@limpet/system';
 import { besideRelease } from './release-record.ts';
 import type { PushSite } from './site.ts';
 
@@ -65,7 +65,7 @@ export async function migrate(site: PushSite, release: string, line: string, say
   const mark = createMark();
   writeFileSync(markFileOf(site), mark, { mode: 0o600 });
   rmSync(logOf(site), { force: true });
-  const log = openSync(logOf(site), 'a+', 0o600);
+  using log = openDescriptor(logOf(site), 'a+', 0o600);
   say(`Migrating with: ${line}`);
   const { file, env } = site.limpetIn(release);
   // What the command leaves behind, such as the daemon of Nx, is no migration. The hook may be gone by then, so the shell clears the mark.
@@ -74,9 +74,9 @@ export async function migrate(site: PushSite, release: string, line: string, say
     cwd: release,
     env: { ...site.variablesIn(release), ...env },
     mark,
-    stdio: ['ignore', log, log],
+    stdio: ['ignore', log.fd, log.fd],
   });
-  const { code } = await follow(log, command.exited).finally(() => closeSync(log));
+  const { code } = await follow(log.fd, command.exited);
   if (code !== 0) {
     say(
       `Nothing was deployed: the migration has exited with ${code}. Any changes that it has already made remain. Its output is in ${logOf(site)}. To push without it, run git push -o no-migrate`,

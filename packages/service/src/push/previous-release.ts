@@ -36,22 +36,18 @@ export async function restorePrevious(request: RollbackRequest): Promise<Restore
   const { site, repository, say } = request;
   const meant = realOf(site.current);
   process.chdir(repository.folder);
-  const unlock = await lockPushes(() => say(`A push or a rollback is under way. ${quickerWay}`));
-  try {
-    const [current, previous] = [realOf(site.current), realOf(join(site.folder, 'previous'))];
-    if (current === null || previous === null)
-      throw refusal(`${site.folder} has no previous release. Push the commit that you want to serve`);
-    // The push may have brought the repair, or taken the broken release back by itself.
-    if (current !== meant && current !== previous)
-      throw refusal(
-        `while this command waited, ${describeRelease(repository, current)} has become the current release. To go back to ${describeRelease(repository, previous)}, run it again`,
-      );
-    const restored = await restore(request, current, previous);
-    if (restored.isChanged && hasMigrated(current)) say(staysMigrated);
-    return restored;
-  } finally {
-    unlock();
-  }
+  using _lock = await lockPushes(() => say(`A push or a rollback is under way. ${quickerWay}`));
+  const [current, previous] = [realOf(site.current), realOf(join(site.folder, 'previous'))];
+  if (current === null || previous === null)
+    throw refusal(`${site.folder} has no previous release. Push the commit that you want to serve`);
+  // The push may have brought the repair, or taken the broken release back by itself.
+  if (current !== meant && current !== previous)
+    throw refusal(
+      `while this command waited, ${describeRelease(repository, current)} has become the current release. To go back to ${describeRelease(repository, previous)}, run it again`,
+    );
+  const restored = await restore(request, current, previous);
+  if (restored.isChanged && hasMigrated(current)) say(staysMigrated);
+  return restored;
 }
 
 const refusal = (why: string): Error => serviceError(`nothing was rolled back: ${why}`);

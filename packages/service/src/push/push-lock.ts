@@ -7,13 +7,13 @@ import { accepts } from '@limpet/system';
 /** In the working directory, because the path of a socket must be short. A socket is free again when its process has been killed. */
 const lockFile = 'limpet-push.sock';
 
-/** Waits until no other push is being deployed. Returns the function that lets the next one begin. */
-export async function lockPushes(onWait: () => void): Promise<() => void> {
+/** Waits until no other push is being deployed. The next one begins when the result is disposed. */
+export async function lockPushes(onWait: () => void): Promise<Disposable> {
   for (;;) {
     const server = createServer((waiting) => waiting.on('error', () => {}).unref());
     try {
       await once(server.listen(lockFile), 'listening');
-      return () => void server.close();
+      return { [Symbol.dispose]: () => void server.close() };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
     }

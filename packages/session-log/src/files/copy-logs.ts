@@ -89,7 +89,7 @@ export class CompactedLog {
   }
 
   /** Does not sync. */
-  close(): void {
+  [Symbol.dispose](): void {
     this.#log.close();
   }
 }
@@ -125,8 +125,7 @@ export async function copyLogs(
   filter: SessionFilter,
   signal?: AbortSignal,
 ): Promise<LogCopyReport> {
-  const source = new SessionLog({ folder: from, name: 'reader' });
-  let target: CompactedLog | null = null;
+  using source = new SessionLog({ folder: from, name: 'reader' });
   let unreadable = 0;
   let sliceEnd = 0;
   const pause = async (): Promise<void> => {
@@ -135,33 +134,28 @@ export async function copyLogs(
     signal?.throwIfAborted();
     sliceEnd = performance.now() + sliceMs;
   };
-  try {
-    while (!source.readOthers(sliceBytes).isAtEnd) {
-      if (source.readFailure !== null) throw new Error(source.readFailure);
-      await pause();
-    }
-    source.maintenance.closeEndedLogs(() => true);
-    const isLinked = isLinkNeeded(from, to, source, filter);
-    if (isLinked) linkLogs(from, to);
-    target = new CompactedLog(to, filter, isLinked);
-    let table = 0;
-    do {
-      await pause();
-      table = source.visit(table, (key, entry) => {
-        const id = source.idOf(key);
-        const record = id === null ? null : source.load(id);
-        if (record !== null) target?.add(record, entry);
-        else if (!entry.isDeleted) unreadable += 1;
-      });
-    } while (table !== 0);
-    const damage =
-      source.unknown[0] ?? (source.damaged > 0 ? `torn or damaged records were skipped (${source.damaged})` : null);
-    const isIncomplete = source.unknown.length > 0 || source.damaged > source.tornRecords;
-    return { ...target.report, damage, isIncomplete, unreadable };
-  } finally {
-    source.close();
-    target?.close();
+  while (!source.readOthers(sliceBytes).isAtEnd) {
+    if (source.readFailure !== null) throw new Error(source.readFailure);
+    await pause();
   }
+  source.maintenance.closeEndedLogs(() => true);
+  const isLinked = isLinkNeeded(from, to, source, filter);
+  if (isLinked) linkLogs(from, to);
+  using target = new CompactedLog(to, filter, isLinked);
+  let table = 0;
+  do {
+    await pause();
+    table = source.visit(table, (key, entry) => {
+      const id = source.idOf(key);
+      const record = id === null ? null : source.load(id);
+      if (record !== null) target.add(record, entry);
+      else if (!entry.isDeleted) unreadable += 1;
+    });
+  } while (table !== 0);
+  const damage =
+    source.unknown[0] ?? (source.damaged > 0 ? `torn or damaged records were skipped (${source.damaged})` : null);
+  const isIncomplete = source.unknown.length > 0 || source.damaged > source.tornRecords;
+  return { ...target.report, damage, isIncomplete, unreadable };
 }
 
 /** Whether a copy would take the last of the file system's room, or exceed the budget together with its source. */

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { ViewNumber } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 
 /** The part of `node:fs` that the session log uses. The simulator has an implementation in memory. */
 export interface LogFiles {
@@ -49,13 +50,8 @@ export async function syncPath(path: string): Promise<void> {
 
 /** Like `syncPath`, but blocks the event loop. */
 export function syncPathNow(path: string): void {
-  const fd = unlessMissing(() => fs.openSync(path, 'r'));
-  if (fd === null) return;
-  try {
-    fs.fsyncSync(fd);
-  } finally {
-    fs.closeSync(fd);
-  }
+  using file = unlessMissing(() => openDescriptor(path, 'r'));
+  if (file !== null) fs.fsyncSync(file.fd);
 }
 
 export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -33,7 +33,7 @@ export async function importSavedSessions(
     });
     if (why !== null) damaged.set(path, why);
   }
-  const target = new CompactedLog(to, filter);
+  using target = new CompactedLog(to, filter);
   for (const path of paths) {
     const { why } = await readSessionFile(path, (id, read) => {
       const chosen = newest.get(id);
@@ -45,7 +45,6 @@ export async function importSavedSessions(
     });
     if (why !== null) damaged.set(path, why);
   }
-  target.close();
   return { ...target.report, damaged: [...damaged].map(([path, why]) => ({ path, why })) };
 }
 

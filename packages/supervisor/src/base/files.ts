@@ -1,18 +1,8 @@
-import {
-  closeSync,
-  fsync,
-  fsyncSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  statfsSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { fsync, fsyncSync, readdirSync, readFileSync, renameSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { attempt } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 
 /**
  * Replaces a file so that a reader, or a crash in the middle, meets the old content or the new, never a part.
@@ -28,21 +18,17 @@ export function replaceFile(path: string, text: string, durable: boolean): void 
 export const draftOf = (path: string): string => `${path}.new`;
 
 export function writeDraft(path: string, text: string, durable: boolean): void {
-  const fd = openSync(draftOf(path), 'w', 0o600);
-  try {
-    writeFileSync(fd, text);
-    if (durable) fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
+  using draft = openDescriptor(draftOf(path), 'w', 0o600);
+  writeFileSync(draft.fd, text);
+  if (durable) fsyncSync(draft.fd);
 }
 
 /** Syncs a folder and everything in it. */
 export async function syncTree(path: string): Promise<void> {
   for (const name of [...readdirSync(path, { recursive: true, encoding: 'utf8' }), '.']) {
     // Under Yarn's Plug'n'Play, a FileHandle has no `sync`.
-    const fd = openSync(join(path, name), 'r');
-    await promisify(fsync)(fd).finally(() => closeSync(fd));
+    using file = openDescriptor(join(path, name), 'r');
+    await promisify(fsync)(file.fd);
   }
 }
 
@@ -61,12 +47,8 @@ export function bytesIn(folder: string): number {
 
 /** Syncs the entries of a folder. */
 export function syncFolder(path: string): void {
-  const fd = openSync(path, 'r');
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
+  using folder = openDescriptor(path, 'r');
+  fsyncSync(folder.fd);
 }
 
 export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, openSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import { isAlive, isSupervised, platform, startTimeOf, tryConnect } from '@limpet/system';
+import { isAlive, isSupervised, openDescriptor, platform, startTimeOf, tryConnect } from '@limpet/system';
 import { namesIn, readText } from '../base/files.ts';
 import { findOrphans } from './find-orphans.ts';
 import { type RunDirectory, readClusterFile, socketPathBytesMax } from './run-directory.ts';
@@ -21,11 +21,12 @@ export interface Lock {
 }
 
 /** Takes the run directory, or gives null when a living process holds it, also one of another container on this machine. */
-export async function lockRunDirectory(run: RunDirectory): Promise<Lock | null> {
+export async function lockRunDirectory(run: RunDirectory): Promise<(Lock & AsyncDisposable) | null> {
   const latestMs = performance.now() + dyingMs;
   for (;;) {
     const lock = platform.hasAbstractSockets ? await lockBySockets(run) : lockByFile(run);
-    if (lock !== null || performance.now() >= latestMs) return lock;
+    if (lock !== null) return { ...lock, [Symbol.asyncDispose]: lock.release };
+    if (performance.now() >= latestMs) return null;
     const holder = readClusterFile(run);
     if (holder !== null && isSupervised(holder)) return null;
     // The kernel is still closing the dead supervisor's descriptors, or another supervisor is just starting.
@@ -92,8 +93,8 @@ async function withShortPath<Result>(
 ): Promise<Result | false> {
   if (Buffer.byteLength(join(run.path, 'sockets', 'n9999.999999.http')) <= socketPathBytesMax) return act(run.path);
   if (!platform.hasProc || !existsSync(run.path)) return false;
-  const fd = openSync(run.path, 'r');
-  return act(`/proc/self/fd/${fd}`).finally(() => closeSync(fd));
+  using folder = openDescriptor(run.path, 'r');
+  return await act(`/proc/self/fd/${folder.fd}`);
 }
 
 /** Null when another process listens there. */

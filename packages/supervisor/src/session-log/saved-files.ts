@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { closeSync, existsSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, readSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { compareViews, type ViewNumber } from '@limpet/core';
 import {
@@ -9,6 +9,7 @@ import {
   parseSessionFileHeader,
   sessionFileHeaderBytes,
 } from '@limpet/session-log';
+import { openDescriptor } from '@limpet/system';
 import type { ClusterEvent } from '../base/events.ts';
 import { namesIn, readJson } from '../base/files.ts';
 import { logsIn } from './log-folder.ts';
@@ -99,13 +100,9 @@ function readManifest(
 
 function readHeader(path: string): ParsedHeader {
   try {
-    const fd = openSync(path, 'r');
-    try {
-      const buffer = Buffer.alloc(sessionFileHeaderBytes);
-      return parseSessionFileHeader(buffer.subarray(0, readSync(fd, buffer, 0, buffer.length, 0)));
-    } finally {
-      closeSync(fd);
-    }
+    using file = openDescriptor(path, 'r');
+    const buffer = Buffer.alloc(sessionFileHeaderBytes);
+    return parseSessionFileHeader(buffer.subarray(0, readSync(file.fd, buffer, 0, buffer.length, 0)));
   } catch (error) {
     return { kind: 'damaged', why: error instanceof Error ? error.message : String(error) };
   }

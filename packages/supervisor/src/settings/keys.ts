@@ -1,6 +1,7 @@
 import { createHash, hkdfSync, randomBytes } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { existsSync, fstatSync, fsyncSync, readFileSync, writeSync } from 'node:fs';
 import { LimpetError, shellWord } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 
 const secretCharactersMin = 16;
 const secretsMax = 16;
@@ -73,33 +74,31 @@ function readSecrets(path: string): readonly string[] {
 
 /** Makes the file with a fresh secret that nobody else can read. Throws when it exists. */
 export function writeNewSecret(path: string): void {
-  const fd = openSync(path, 'wx', 0o600);
-  writeSync(fd, `${randomBytes(32).toString('base64url')}\n`);
-  fsyncSync(fd);
-  closeSync(fd);
+  using file = openDescriptor(path, 'wx', 0o600);
+  writeSync(file.fd, `${randomBytes(32).toString('base64url')}\n`);
+  fsyncSync(file.fd);
 }
 
 /** The text of a file that only this user can read. Checks the open descriptor, so that the file cannot be swapped after the check. */
 export function readPrivately(path: string, refuse: (why: string) => LimpetError): string {
-  let fd: number;
+  using file = openOrRefuse(path, refuse);
+  const stat = fstatSync(file.fd);
+  if (!stat.isFile()) throw refuse('it is not a file');
+  if (process.getuid !== undefined && stat.uid !== process.getuid()) throw refuse('it belongs to another user');
+  // A Windows drive shows this mode for every file, whatever chmod is told.
+  if ((stat.mode & 0o777) === 0o777)
+    throw refuse(
+      'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or pass a path there to --run-dir or --secret-file. Elsewhere, set its mode to 600',
+    );
+  if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${shellWord(path)}`);
+  return new TextDecoder().decode(readFileSync(file.fd));
+}
+
+function openOrRefuse(path: string, refuse: (why: string) => LimpetError): ReturnType<typeof openDescriptor> {
   try {
-    fd = openSync(path, 'r');
+    return openDescriptor(path, 'r');
   } catch (error) {
     throw refuse((error as NodeJS.ErrnoException).code === 'ENOENT' ? 'it does not exist' : 'it cannot be read');
-  }
-  try {
-    const stat = fstatSync(fd);
-    if (!stat.isFile()) throw refuse('it is not a file');
-    if (process.getuid !== undefined && stat.uid !== process.getuid()) throw refuse('it belongs to another user');
-    // A Windows drive shows this mode for every file, whatever chmod is told.
-    if ((stat.mode & 0o777) === 0o777)
-      throw refuse(
-        'other users can read it. On a Windows drive in WSL, move the project to your home folder (~), or pass a path there to --run-dir or --secret-file. Elsewhere, set its mode to 600',
-      );
-    if ((stat.mode & 0o077) !== 0) throw refuse(`other users can read it; run: chmod 600 ${shellWord(path)}`);
-    return new TextDecoder().decode(readFileSync(fd));
-  } finally {
-    closeSync(fd);
   }
 }
 

@@ -1,7 +1,9 @@
-import { closeSync, openSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { close, url } from 'node:inspector';
 import { syncBuiltinESMExports } from 'node:module';
 import v8 from 'node:v8';
+import { attempt } from '@limpet/core';
+import { openDescriptor } from '@limpet/system';
 
 /** An exiting process would wait until its debugger disconnects, and meanwhile look hung and hold up its successor. */
 export function closeDebuggerAtExit(): void {
@@ -16,18 +18,10 @@ export function markHeapSnapshots(marker: string): void {
   for (const name of ['writeHeapSnapshot', 'getHeapSnapshot'] as const) {
     const marked = new Proxy(v8[name], {
       apply(target, self, args) {
-        let fd: number | undefined;
-        try {
-          fd = openSync(marker, 'w', 0o600);
-          rmSync(marker);
-        } catch {
-          // The snapshot is taken all the same.
-        }
-        try {
-          return Reflect.apply(target, self, args);
-        } finally {
-          if (fd !== undefined) closeSync(fd);
-        }
+        // If the marker fails, the snapshot is taken all the same.
+        using file = attempt(() => openDescriptor(marker, 'w', 0o600), null);
+        if (file !== null) attempt(() => rmSync(marker), undefined);
+        return Reflect.apply(target, self, args);
       },
     });
     Reflect.set(v8, name, marked);
