@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { findAmbiguousTypes, findLargeFolders, findRetiredWords } from './structure.ts';
+import { findAmbiguousTypes, findLargeFolders, findRetiredWords, findUnusedMembers } from './structure.ts';
 import { readTree, repositoryRoot } from './tree.ts';
 
 describe('this repository', () => {
@@ -11,6 +11,10 @@ describe('this repository', () => {
 
   test('has no name with a retired word', () => {
     expect(findRetiredWords(files)).toEqual([]);
+  });
+
+  test('has no class member that nothing accesses, except the handlers that undici calls', () => {
+    expect(findUnusedMembers(files).filter((member) => !member.includes(': UndiciExchange.on'))).toEqual([]);
   });
 
   test('declares each exported type name once, except one that two entry points share', () => {
@@ -31,6 +35,19 @@ describe('the check of the structure', () => {
     expect(findLargeFolders([...filesOf(25, '.ts'), ...filesOf(25, '.test.ts'), ...filesOf(1, '.md')])).toEqual([]);
     expect(findLargeFolders(filesOf(26, '.ts'))).toEqual(['26 source files in a']);
     expect(findLargeFolders(filesOf(26, '.test.ts'))).toEqual(['26 test files in a']);
+  });
+
+  test('finds unused methods, fields and getters, except in a class that is marked as public', () => {
+    const members = ['constructor() {}', 'called() {}', 'taken = 1;', '#own = 1;', 'override _read() {}'];
+    const unused = ['static async *method<T>() {}', 'readonly field: number;', 'get getter() {}'];
+    const text = ['export class A {', ...[...members, ...unused].map((line) => `  ${line}`), '}'].join('\n');
+    const user = { path: 'b.ts', text: 'a.called(); const { taken } = a;' };
+    expect(findUnusedMembers([{ path: 'a.ts', text }, user])).toEqual([
+      'a.ts: A.method',
+      'a.ts: A.field',
+      'a.ts: A.getter',
+    ]);
+    expect(findUnusedMembers([{ path: 'a.ts', text: `/** @public */\n${text}` }])).toEqual([]);
   });
 
   test.each([

@@ -77,3 +77,25 @@ export function findAmbiguousTypes(files: readonly SourceFile[]): Readonly<Recor
   }
   return Object.fromEntries([...declaredIn].filter(([, paths]) => paths.length > 1));
 }
+
+const classDeclaration = /(\/\*\*(?:(?!\*\/).)*\*\/\n)?^(?:export )?(?:abstract )?class (\w+)(.*?)^\}/gms;
+/** The formatter indents each member by two spaces. The compiler reports unused private members, and checks those with `override`. */
+const publicMember =
+  /^ {2}(?:(?:static|abstract|declare|readonly|async|get|set) )*\*?(?!constructor\b)(\w+)(?:[(<:?;]| =)/gm;
+/** A name after a dot, or the names of a destructuring. */
+const access = /\.\w+|\{[^{}()]*\}(?: =|\) =>|:| of)/g;
+
+/** The class members whose name no code accesses, unless the class is marked `@public`. */
+export function findUnusedMembers(files: readonly SourceFile[]): readonly string[] {
+  const sources = files.filter(({ path }) => /\.tsx?$/.test(path));
+  const accessed = new Set(sources.flatMap(({ text }) => text.match(access)?.join().match(/\w+/g) ?? []));
+  return sources.flatMap(({ path, text }) =>
+    [...text.matchAll(classDeclaration)]
+      .filter(([, comment]) => !comment?.includes('@public'))
+      .flatMap(([, , owner, body = '']) =>
+        [...body.matchAll(publicMember)].flatMap(([, name = '']) =>
+          accessed.has(name) ? [] : `${path}: ${owner}.${name}`,
+        ),
+      ),
+  );
+}

@@ -34,6 +34,7 @@ export function enterWorld(next: VirtualHost | null): void {
   world = next;
 }
 
+/** @public It has the members of Node's timers. */
 class Timer {
   #event: ScheduledEvent;
   readonly #thread: Thread | null;

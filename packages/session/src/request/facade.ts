@@ -198,6 +198,7 @@ export function createAttributesFacade(owner: AttributeOwner, scope: SessionScop
   return new AttributesHandler(owner, scope).facade;
 }
 
+/** @public The proxy calls its members. */
 class AttributesHandler implements ProxyHandler<object> {
   readonly #owner: AttributeOwner;
   readonly #scope: SessionScope;
