@@ -6,6 +6,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
@@ -29,6 +30,7 @@ import {
 import { loadKeys } from '../../../packages/supervisor/src/settings/keys.ts';
 import { Client } from '../../support/client.ts';
 import {
+  counterApp,
   endClusters,
   type SpawnedCluster,
   startCluster,
@@ -114,18 +116,33 @@ async function restoreRedis(stored: Stored, name = 'redis'): Promise<[flag: stri
   return ['--store', `redis://127.0.0.1:${port}`];
 }
 
-const releases = [
-  ['0.1.0', storedBy('ec1c2bc4'), 7],
-  ['0.2.0', storedBy('41f231de/own'), 7],
-  ['0.6.0', storedBy('74a0382d/own'), 8],
-  ['0.7.0', storedBy('3ba5b254/own'), 8],
-  ['0.8.0', storedBy('0ed69b3b/own'), 8],
-  ['0.9.0', storedBy('eecf9c2f/own'), 8],
-  ['0.10.0', storedBy('f2c3ccb0/own'), 8],
-  ['1.0.0', storedBy('0869cfcc/own'), 8],
-  ['2.0.0', storedBy('83693867/own'), 8],
-  ['3.0.0', storedBy('fa1bc10e/own'), 8],
-] as const;
+type Place = 'saved' | 'killed' | 'redis' | 'memcached' | 'sealed';
+type Fixture = readonly [release: string, folder: string, places: readonly Place[]];
+
+/** A release is listed only with the places in which it wrote a new form. See test/fixtures/README.md. */
+const ownSessions: readonly Fixture[] = [
+  ['0.1.0', 'ec1c2bc4', ['saved', 'killed', 'redis', 'memcached', 'sealed']],
+  ['0.2.0', '41f231de/own', ['saved', 'killed', 'redis']],
+  ['0.6.0', '74a0382d/own', ['saved', 'killed', 'memcached']],
+  ['0.8.0', '0ed69b3b/own', ['memcached']],
+  ['0.9.0', 'eecf9c2f/own', ['killed']],
+  ['0.10.0', 'f2c3ccb0/own', ['killed']],
+  ['1.0.0', '0869cfcc/own', ['killed']],
+  ['3.0.0', 'fa1bc10e/own', ['killed', 'memcached']],
+];
+const adoptedSessions: readonly Fixture[] = [
+  ['0.1.0', '6861805b', ['saved', 'killed', 'redis']],
+  ['0.2.0', '41f231de/adopted', ['saved', 'killed', 'redis']],
+  ['0.6.0', '74a0382d/adopted', ['saved', 'killed', 'redis']],
+  ['2.0.0', '83693867/adopted', ['saved', 'killed']],
+  ['4.0.0', '841274b9/adopted', ['saved', 'killed', 'redis']],
+];
+
+/** One test case for each fixture and each of the `wanted` places that it has. */
+const casesOf = (fixtures: readonly Fixture[], ...wanted: Place[]) =>
+  fixtures.flatMap(([release, folder, places]) =>
+    places.filter((place) => wanted.includes(place)).map((place) => [release, place, storedBy(folder)] as const),
+  );
 
 async function expectOwnUsers(cluster: SpawnedCluster, stored: Stored, name: string): Promise<void> {
   const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
@@ -146,36 +163,27 @@ async function expectOwnUsers(cluster: SpawnedCluster, stored: Stored, name: str
     expect((await clientOf(cluster, users.provisional).get('/long-poll?ms=0')).json().polls).toBe(2);
 }
 
-describe.each(releases)('the sessions that Limpet %s has stored', (_, stored, sessions) => {
-  test.each(['saved', 'killed'])('opens from the log of a %s cluster', async (name) => {
+describe("Limpet's own sessions", () => {
+  test.each(casesOf(ownSessions, 'saved', 'killed'))('of %s open from a %s cluster', async (_, name, stored) => {
     const folder = folderOf(stored, name);
     if (name === 'killed') restoreLog(stored, folder);
     const cluster = await startCluster({ folder, nodes: 2 });
+    const sessions = readJson(stored(name, 'cookies.json')).provisional ? 8 : 7;
     expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions, expired: 0, unverified: 0, missing: 0 });
     await expectOwnUsers(cluster, stored, name);
   });
 
-  test('opens from Redis', async () => {
+  test.each(casesOf(ownSessions, 'redis'))('of %s open from Redis', async (_, name, stored) => {
     const flags = await restoreRedis(stored);
-    await expectOwnUsers(await startCluster({ folder: folderOf(stored, 'redis'), nodes: 1, flags }), stored, 'redis');
+    await expectOwnUsers(await startCluster({ folder: folderOf(stored, name), nodes: 1, flags }), stored, name);
   });
 });
 
-describe.each([
-  ['0.1.0', storedBy('6861805b')],
-  ['0.2.0', storedBy('41f231de/adopted')],
-  ['0.6.0', storedBy('74a0382d/adopted')],
-  ['0.7.0', storedBy('3ba5b254/adopted')],
-  ['0.8.0', storedBy('0ed69b3b/adopted')],
-  ['0.9.0', storedBy('eecf9c2f/adopted')],
-  ['0.10.0', storedBy('f2c3ccb0/adopted')],
-  ['1.0.0', storedBy('0869cfcc/adopted')],
-  ['2.0.0', storedBy('83693867/adopted')],
-  ['3.0.0', storedBy('fa1bc10e/adopted')],
-])('the adopted sessions that Limpet %s has stored', (_, stored) => {
+describe('adopted sessions', () => {
   const app = fileURLToPath(new URL('../../apps/sessions/unchanged.cjs', import.meta.url));
+  const cases = casesOf(adoptedSessions, 'saved', 'killed', 'redis');
 
-  test.each(['saved', 'killed', 'redis'])('open whole, and can be changed and ended: %s', async (name) => {
+  test.each(cases)('of %s open whole, and can be changed and ended: %s', async (_, name, stored) => {
     const folder = folderOf(stored, name);
     if (name === 'killed') restoreLog(stored, folder);
     const cluster = await startCluster({
@@ -203,12 +211,15 @@ describe.each([
     expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
   });
 
-  test('are not served on one node without a flag, and the start names the flag that serves them', async () => {
-    const cluster = await startCluster({ app, folder: folderOf(stored, 'saved'), nodes: 'default' });
-    for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored('saved', 'cookies.json'))))
-      expect((await clientOf(cluster, ada).get(`/${kind}/`)).json(), kind).not.toHaveProperty('user');
-    expect(cluster.output()).toMatch(/stay stored.*--adopt-sessions on/);
-  });
+  test.each(casesOf(adoptedSessions, 'saved'))(
+    'of %s wait on one node for the flag that the start names',
+    async (_, name, stored) => {
+      const cluster = await startCluster({ app, folder: folderOf(stored, name), nodes: 'default' });
+      for (const [kind, { ada }] of Object.entries<StoredUsers>(readJson(stored(name, 'cookies.json'))))
+        expect((await clientOf(cluster, ada).get(`/${kind}/`)).json(), kind).not.toHaveProperty('user');
+      expect(cluster.output()).toMatch(/stay stored.*--adopt-sessions on/);
+    },
+  );
 });
 
 describe('the sessions that Limpet 0.2.0 has stored for an app with several stores', () => {
@@ -326,6 +337,54 @@ describe('the jobs that Limpet 3.0.0 has stored', () => {
   );
 });
 
+describe('the run directories of the two sites that Limpet 4.0.0 has installed', () => {
+  const stored = storedBy('841274b9/sites');
+
+  /** A project folder with the run directory of this site. */
+  function folderOfSite(name: string): string {
+    const folder = temporaryFolder();
+    const runDir = join(folder, '.limpet');
+    mkdirSync(runDir, { mode: 0o700 });
+    for (const file of readdirSync(stored('var/lib', name, 'limpet'))) {
+      const text = readFileSync(stored('var/lib', name, 'limpet', file), 'utf8');
+      writeFileSync(join(runDir, file), text.replaceAll(`/var/lib/${name}`, folder), { mode: 0o600 });
+    }
+    return folder;
+  }
+
+  const jobFlagsOf = (name: string): string[] =>
+    readJson(stored('etc/limpet', `${name}.service.json`)).start.flags['--job'].map((line: string) => `--job=${line}`);
+
+  test("keep the pushed release, and each named job's state and last result, although the site did not stop", async () => {
+    const folder = folderOfSite('books');
+    const [{ folder: release }] = readJson(join(folder, '.limpet', 'wishes.json')).versions;
+    for (const path of [release, join(folder, 'uploads')]) mkdirSync(path, { recursive: true });
+    writeFileSync(join(release, 'app.mjs'), `import ${JSON.stringify(counterApp)};`);
+    symlinkSync(release, join(folder, 'current'));
+    const flags = ['--keep-deploy', ...jobFlagsOf('books')];
+    const cluster = await startCluster({ folder, app: 'current/app.mjs', nodes: 1, flags });
+    await waitUntil(() => existsSync(join(folder, 'uploads', 'worker')));
+    const { jobs } = readJson(stored('var/lib/books/limpet/jobs.json'));
+    expect(await cluster.status()).toMatchObject({
+      versions: [{ name: 'v2' }],
+      jobs: [
+        { id: 'export', state: 'drained', lastEnd: jobs[0].lastEnd },
+        { id: 'report', state: 'waiting', lastEnd: jobs[1].lastEnd },
+        { id: 'worker', state: 'running' },
+      ],
+    });
+    await cluster.stop();
+    expect(readdirSync(join(folder, 'uploads'))).toEqual(['worker']);
+  });
+
+  test('keep the name and the last result of an unnamed job after a stop', async () => {
+    const cluster = await startCluster({ folder: folderOfSite('wiki'), nodes: 1, flags: jobFlagsOf('wiki') });
+    await waitUntil(async () => (await cluster.status()).jobs?.[0]?.state === 'running');
+    const [{ lastEnd }] = readJson(stored('var/lib/wiki/limpet/jobs.json')).jobs;
+    expect((await cluster.status()).jobs).toMatchObject([{ id: 'j1', lastEnd }]);
+  });
+});
+
 // This comes last, because a shared cluster keeps those of all later tests running.
 describe('a cluster with the secrets of all releases', () => {
   let memcached: TestServer;
@@ -334,7 +393,7 @@ describe('a cluster with the secrets of all releases', () => {
 
   function startWithStore(store: string): Promise<SpawnedCluster> {
     const folder = temporaryFolder();
-    const secrets = releases.map(([, stored]) => readFileSync(stored('keys'), 'utf8').trim());
+    const secrets = ownSessions.map(([, name]) => readFileSync(storedBy(name)('keys'), 'utf8').trim());
     writeFileSync(join(folder, 'keys'), secrets.toReversed().join('\n'), { mode: 0o600 });
     return startClusterForFile({ folder, nodes: 1, flags: ['--secret-file', 'keys', '--store', store] });
   }
@@ -352,7 +411,7 @@ describe('a cluster with the secrets of all releases', () => {
 
   beforeAll(async () => {
     memcached = await startMemcached();
-    for (const [, stored] of releases) await restoreItems(stored);
+    for (const [, , stored] of casesOf(ownSessions, 'memcached')) await restoreItems(stored);
     withCookies = await startWithStore('sealed');
     withMemcached = await startWithStore(`memcached://127.0.0.1:${memcached.port}`);
   });
@@ -361,11 +420,11 @@ describe('a cluster with the secrets of all releases', () => {
     await memcached.stop();
   });
 
-  test.each(releases)('opens the sessions that Limpet %s has stored in sealed cookies', async (_, stored) => {
-    await expectOwnUsers(withCookies, stored, 'sealed');
+  test.each(casesOf(ownSessions, 'sealed'))('opens the sealed cookies of %s', async (_, name, stored) => {
+    await expectOwnUsers(withCookies, stored, name);
   });
 
-  test.each(releases)('opens the sessions that Limpet %s has stored in memcached', async (_, stored) => {
-    await expectOwnUsers(withMemcached, stored, 'memcached');
+  test.each(casesOf(ownSessions, 'memcached'))('opens the sessions of %s in memcached', async (_, name, stored) => {
+    await expectOwnUsers(withMemcached, stored, name);
   });
 });
