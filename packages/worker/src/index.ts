@@ -1,4 +1,4 @@
-export { type AdmissionRequest, type LimpetResponse, RequestAdmission } from './admission/admission.ts';
+export { type AdmissionRequest, RequestAdmission } from './admission/admission.ts';
 export { decideRelease } from './admission/gate.ts';
 export { RunningRequests } from './admission/running-requests.ts';
 export { ViewFeed } from './control/control-client.ts';
