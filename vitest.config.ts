@@ -56,12 +56,14 @@ const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 's
 
 /** What is prepared once for all test files of a project. */
 const globalSetups: Readonly<Record<string, string>> = {
+  'first-server': 'test/external/service/prepare.ts',
   operator: 'test/external/operator/install.ts',
   service: 'test/external/service/prepare.ts',
 };
 
 /** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
+  { name: 'first-server', include: ['test/external/service/*.more.test.ts'] },
   ...ownParts.map((name) => ({ name, include: [`test/external/${name}/*.test.ts`], isUnit: false, isShared: false })),
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
   { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts', ...findTests('test/http', processWide)] },

@@ -8,6 +8,7 @@ import { setupMs, tarballName } from './prepare.ts';
 /*
  * The tutorial "Your first server", word by word. One host is both the server and, as the user ann, the reader's computer. It has no network,
  * so the domain is a local one, Pebble stands in for Let's Encrypt, and an archive of this machine's Node for the download.
+ * This is CI's only test under systemd, so it also adds a second site and reboots. The host has only the files of `writeBasicFiles`.
  */
 
 const host = new TestHost();
@@ -49,7 +50,7 @@ beforeAll(async () => {
       asAnn('git config --global user.name Ann && git config --global user.email ann@localhost'),
       'install -D -m 600 ~ann/.ssh/id_ed25519.pub ~/.ssh/authorized_keys',
       // Like the official archive, this one has a folder at its top, and files that belong to an ordinary user.
-      `tar -czf ${archive} --owner=ann --group=ann --transform 'flags=r;s,^usr,node,' usr/bin/{node,npm,npx} usr/lib/node_modules/npm usr/etc/npmrc`,
+      `tar -I 'gzip -1' -cf ${archive} --owner=ann --group=ann --transform 'flags=r;s,^usr,node,' usr/bin/{node,npm,npx} usr/lib/node_modules/npm usr/etc/npmrc`,
     ].join('\n'),
   );
   await host.until('ssh-keyscan shop.localhost | grep . >/etc/ssh/ssh_known_hosts');
@@ -82,4 +83,27 @@ test('deploys a push, refuses a broken one, and rolls back, all in one session',
   expect(pagesIn(await runNextBlock('shop'))).toBe(outputs[2]);
   expect(pagesIn(await runNextBlock('shop'))).toBe(outputs[3]);
   expect([blocks, outputs]).toMatchObject([{ length: 0 }, { length: 4 }]);
+});
+
+test('adds a second site, and serves both sites with their sessions after a reboot', { timeout: setupMs }, async () => {
+  const visitBoth = async (): Promise<string[]> => [
+    await host.run('curl -fsS -m 60 -b ~/shop.jar -c ~/shop.jar https://shop.localhost/'),
+    await host.run('curl -fsS -m 60 -b ~/wiki.jar -c ~/wiki.jar https://wiki.localhost/'),
+  ];
+  const [installHaproxy] = commandBlocks.find(({ heading }) => heading === 'Add more apps')?.commands ?? [];
+  host.write('/srv/wiki/app.mjs', app.replace('`visit', '`wiki'));
+  await host.run(
+    [
+      'cp ~ann/shop/cookies ~/shop.jar',
+      'echo 127.0.0.1 wiki.localhost >>/etc/hosts',
+      installHaproxy,
+      'cd /srv/wiki\ncp ../shop/package*.json .\nnpm ci',
+      '(umask 077 && echo SESSION_SECRET=wiki >.env)',
+      'limpet service install app.mjs --domain wiki.localhost --env-file .env --adopt-sessions on',
+    ].join('\n'),
+  );
+  expect(await visitBoth()).toEqual(['visit 6', 'wiki 1']);
+
+  await host.reboot();
+  expect(await visitBoth()).toEqual(['visit 7', 'wiki 2']);
 });

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { expect, inject } from 'vitest';
 import { type CommandResult, runCommand } from '../../support/command.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { hostScript, imageOf, runOnMachine, shopManifest } from './prepare.ts';
+import { defaultSuite, hostScript, imageOf, runOnMachine, shopManifest } from './prepare.ts';
 
 const commandMs = 10 * 60_000;
 
@@ -25,7 +25,7 @@ export class TestHost {
   #powerOff: () => Promise<unknown> = async () => {};
 
   /** The host has this machine's Node, and without a `suite` also its Debian. */
-  async boot(suite = process.env.LIMPET_HOST_SUITE ?? '', files = inject('hostFiles')): Promise<void> {
+  async boot(suite = defaultSuite, files = inject('hostFiles')): Promise<void> {
     const folder = this.#folder;
     await runOnMachine('"$1" create . "$2"', folder, hostScript, await imageOf(suite));
     await runOnMachine('cp -r "$1/." root', folder, files);

@@ -16,6 +16,8 @@ export const tarballName = `limpet-${version}.tgz`;
 export const shopManifest = JSON.stringify({ dependencies: { dotenv: '^18.0.0', libsql: '^0.5.0', ws: '^8.0.0' } });
 /** What queue.mjs needs. */
 export const queuePackages = 'bullmq@6 ioredis@6';
+/** Empty for this machine's Debian. */
+export const defaultSuite = process.env.LIMPET_HOST_SUITE ?? '';
 /** For a download of Debian, a build of the former release, or the deletion of a host with all its releases. */
 export const setupMs = 20 * 60_000;
 
@@ -80,29 +82,25 @@ const buildRelease = (folder: string, commit: string): Promise<string> =>
     commit,
   );
 
-/** Writes the files that each host gets into `folder/files`. */
-export async function writeFiles(folder: string): Promise<string> {
+/** Adds the packages and their dependencies to the cache in `srv/npm`, where npm in a host finds all that it installs. */
+const cachePackages = (folder: string, srv: string, manifest: string, ...packages: string[]): Promise<string> =>
+  runOnMachine(
+    'cd "$(mktemp -d -p .)" && echo "$1" >package.json && shift && npm install --no-audit --cache "$@"',
+    folder,
+    manifest,
+    join(srv, 'npm'),
+    ...packages,
+  );
+
+/** Writes what a host needs for the README's app and this Limpet into `folder/files`. */
+async function writeBasicFiles(folder: string): Promise<string> {
   const files = join(folder, 'files');
   const srv = join(files, 'srv');
   for (const path of ['srv/shop', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });
-  for (const [name, commit] of Object.entries(earlierReleases))
-    cpSync(await buildRelease(folder, commit), join(srv, `${name}.tgz`));
   writeFileSync(join(srv, 'shop/app.mjs'), readmeApp);
-  cpSync(join(repositoryRoot, 'test/external/service/load.mjs'), join(srv, 'load.mjs'));
-  await runOnMachine('npm run --silent pack -- --out "$1"', repositoryRoot, join(srv, 'shop'));
-  // npm in a host finds all that it installs in this cache.
-  const fill =
-    'mkdir "$1" && cd "$1" && echo "$4" >package.json && npm install --no-audit --cache "$2" "$3" express express-session';
-  const tarballs = { own: `shop/${tarballName}`, four: '4.0.0.tgz', three: '3.0.0.tgz', old: 'former.tgz' };
-  for (const [name, tarball] of Object.entries(tarballs))
-    await runOnMachine(fill, folder, name, join(srv, 'npm'), join(srv, tarball), shopManifest);
-  // serve is the manual's server for a folder of files.
-  await runOnMachine(
-    'npm install --no-audit --cache "$1" $2 serve',
-    join(folder, 'own'),
-    join(srv, 'npm'),
-    queuePackages,
-  );
+  // The script `prepack` would rewrite the bundle while other tests run it.
+  await runOnMachine('npm pack --ignore-scripts --silent --pack-destination "$1"', repositoryRoot, join(srv, 'shop'));
+  await cachePackages(folder, srv, '{}', join(srv, 'shop', tarballName), 'express', 'express-session');
   const registry = await runOnMachine('npm config get registry', folder);
   writeFileSync(
     join(files, 'usr/etc/npmrc'),
@@ -111,18 +109,41 @@ export async function writeFiles(folder: string): Promise<string> {
   return files;
 }
 
+/** The same, with the earlier releases and the packages of the other test apps. */
+export async function writeFiles(folder: string): Promise<string> {
+  const files = await writeBasicFiles(folder);
+  const srv = join(files, 'srv');
+  for (const [name, commit] of Object.entries(earlierReleases))
+    cpSync(await buildRelease(folder, commit), join(srv, `${name}.tgz`));
+  cpSync(join(repositoryRoot, 'test/external/service/load.mjs'), join(srv, 'load.mjs'));
+  for (const tarball of ['4.0.0.tgz', '3.0.0.tgz', 'former.tgz'])
+    await cachePackages(folder, srv, shopManifest, join(srv, tarball), 'express', 'express-session');
+  const own = [join(srv, 'shop', tarballName), 'express', 'express-session', ...queuePackages.split(' ')];
+  await cachePackages(folder, srv, shopManifest, ...own);
+  return files;
+}
+
 /** Vitest calls this once before the test files of this folder, and the function that it returns after them. */
 export async function setup(project: TestProject): Promise<() => void> {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-host-files-'));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   try {
-    project.provide('hostFiles', await writeFiles(folder));
+    const write = project.name === 'first-server' ? writeBasicFiles : writeFiles;
+    project.provide('hostFiles', await write(folder));
   } catch (error) {
     remove();
     throw error;
   }
   return remove;
 }
+
+// CI runs this file to build the image. If that fails, CI skips its test under systemd and prints the reason.
+if (import.meta.main)
+  await imageOf(defaultSuite).catch(({ message }: Error) => {
+    const lastLines = message.trim().split('\n').slice(1).slice(-5).join('\n');
+    process.stdout.write(`this machine cannot build the Debian of a test host:\n${lastLines}\n`);
+    process.exitCode = 1;
+  });
 
 declare module 'vitest' {
   interface ProvidedContext {

@@ -106,7 +106,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
 
 /** Pages that `test/external/package/page-commands.long.test.ts` skips whole, each with the file that runs all of its commands. */
 export const pagesRanElsewhere: { readonly [page: string]: string } = {
-  'docs/first-server.md': 'test/external/service/first-server.long.test.ts',
+  'docs/first-server.md': 'test/external/service/first-server.more.test.ts',
 };
 
 /** Commands that no test runs, with the reason. */
