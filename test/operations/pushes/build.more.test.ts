@@ -19,7 +19,8 @@ describe('the build of a push', () => {
   test("gets the app's variables and the commit, but no preload and none of git's, and the install gets only the commit", async () => {
     const envFile = join(temporaryFolder(), '.env');
     write(envFile, 'NODE_ENV=production\n');
-    const { at, work, sh, writeHook, pushRelease } = await startSite(1, '--env-file', envFile);
+    const { at, work, sh, writeHook, useDefaultBuild, pushRelease } = await startSite(1, '--env-file', envFile);
+    useDefaultBuild();
     write(
       envFile,
       'NODE_ENV=production\nAPI_URL=https://api.test\nNODE_OPTIONS=--require ./made.cjs --no-deprecation\n',
@@ -61,7 +62,8 @@ describe('the build of a push', () => {
   });
 
   test('runs the package manager of the lock file, and says if that is missing', async () => {
-    const { at, sh } = await makeSite();
+    const { at, sh, useDefaultBuild } = await makeSite();
+    useDefaultBuild();
     const addProgram = (name: string, version: string): void => {
       const text = `#!/bin/sh\n[ "$1" != --version ] || { echo ${version}; exit; }\necho ${name} "$@" >>calls\n${linkLimpet}\n`;
       write(at(`bin/${name}`), text);
@@ -95,7 +97,8 @@ describe('the build of a push', () => {
   });
 
   test('does nothing without a package.json, and fails with the command of --build', async () => {
-    const { sh, push, writeHook } = await makeSite();
+    const { sh, push, writeHook, useDefaultBuild } = await makeSite();
+    useDefaultBuild();
     await sh(`git rm -qf package.json && ${linkLimpet} && git add -f node_modules`);
     const output = await push();
     expect(output).toContain('is accepted');

@@ -37,10 +37,13 @@ export async function makeSite(files: Readonly<Record<string, string>> = {}) {
   };
   await sh(`git init -qb main && git config user.name a && git config user.email a@localhost && git add -A
     git init -q --bare ${site}/repo.git && git remote add production ${site}/repo.git`);
-  const writeHook = (flags = '', name = 'pre-receive', app = 'app.mjs'): void => {
-    const hook = `#!/bin/sh\nexec ${process.execPath} ${limpet} receive ${flags} ${app}\n`;
+  const saveHook = (name: string, words: string): void => {
+    const hook = `#!/bin/sh\nexec ${process.execPath} ${limpet} receive ${words}\n`;
     writeFileSync(join(site, 'repo.git/hooks', name), hook, { mode: 0o755 });
   };
+  /** The hook runs the build script's command itself, which saves two starts of npm in each push. */
+  const writeHook = (flags = '', name = 'pre-receive', app = 'app.mjs'): void =>
+    saveHook(name, `${flags.includes('--build') ? '' : `--build '${build}'`} ${flags} ${app}`);
   writeHook();
   return {
     site,
@@ -48,6 +51,8 @@ export async function makeSite(files: Readonly<Record<string, string>> = {}) {
     attempt,
     sh,
     writeHook,
+    /** Writes a hook without `--build`, which installs and builds with the package manager. */
+    useDefaultBuild: (): void => saveHook('pre-receive', 'app.mjs'),
     limpet: (...words: string[]) => runCommand(process.execPath, [limpet, ...words], { folder: work, env }),
     at: (path: string): string => join(site, path),
     push: (flags = ''): Promise<string> => sh(`git commit -q --allow-empty -m a && git push ${flags} production main`),

@@ -10,7 +10,8 @@ const installed = 'served from the next start';
 describe('a push', () => {
   test('can be repeated after it has failed, and names the files that git does not bring', async () => {
     const pointer = 'version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 1\n';
-    const { at, sh, push } = await makeSite({ 'film.mp4': pointer });
+    const { at, sh, push, useDefaultBuild } = await makeSite({ 'film.mp4': pointer });
+    useDefaultBuild();
     await sh(`git update-index --add --cacheinfo 160000,${'1'.repeat(40)},public/theme`);
     write(at('registry-is-down'), '');
     expect(await push()).toContain('the build has failed');

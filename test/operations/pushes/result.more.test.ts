@@ -160,7 +160,8 @@ describe('git push', () => {
   });
 
   test('prints each step once', async () => {
-    const { at, work, sh, cluster } = await startSite(2);
+    const { at, work, sh, cluster, useDefaultBuild } = await startSite(2);
+    useDefaultBuild();
     // Users move step by step only if the app has sessions.
     symlinkSync(join(repositoryRoot, 'node_modules'), at('node_modules'));
     write(join(work, 'app.mjs'), readmeApp);
