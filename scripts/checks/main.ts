@@ -1,9 +1,10 @@
-// `npm run test:all [-- <part> …]`: runs the parts of parts.ts one after the other, goes on after a failure, and ends with `N passed, N failed`.
+// `npm run test:all [-- <part> …]`: runs the parts of parts.ts in their order, goes on after a failure, and ends with `N passed, N failed`.
 // `--ci` runs those of `.ci/run`, `--list` says what each part does and needs. A skipped test counts as failed.
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import type { JsonTestResults } from 'vitest/node';
 import { ciParts, otherParts, type Part } from './parts.ts';
@@ -31,6 +32,11 @@ interface PartResult {
   readonly skipped?: string;
 }
 
+interface TimedPart extends PartResult {
+  readonly name: string;
+  readonly seconds: number;
+}
+
 const failed = (why: string): PartResult => ({ passed: 0, failures: [why] });
 
 function readVitestReport(path: string): PartResult {
@@ -51,11 +57,17 @@ function readVitestReport(path: string): PartResult {
   return { files, passed: tests.length - failures.length, failures: [...failures, ...brokenFiles] };
 }
 
+/** Returns the probe's output if the probe fails. */
+async function findObstacle(probe: string): Promise<string | null> {
+  const child = spawn('bash', ['-c', `exec 2>&1; ${probe}`], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+  return code === 0 ? null : output.trim();
+}
+
 async function runPart(name: string, part: Part): Promise<PartResult> {
   const { command, isVitest, needs = [], probe } = part;
-  const probed = probe === undefined ? null : spawnSync('bash', ['-c', probe], { encoding: 'utf8' });
-  if (probed !== null && probed.status !== 0)
-    return { passed: 0, failures: [], skipped: (probed.stdout + probed.stderr).trim() };
+  const obstacle = probe === undefined ? null : await findObstacle(probe);
+  if (obstacle !== null) return { passed: 0, failures: [], skipped: obstacle };
   const missing = findMissing(needs);
   if (missing.length > 0) return failed(`not run: install ${missing.join(', ')} (names of Debian)`);
   const report = `${out}/${name}.json`;
@@ -74,6 +86,15 @@ async function runPart(name: string, part: Part): Promise<PartResult> {
     return failed(`no report of its tests: ${error}`);
   }
   return code === 0 || result.failures.length > 0 ? result : { ...result, failures: [`exit code ${code ?? signal}`] };
+}
+
+async function timePart(name: string, part: Part): Promise<TimedPart> {
+  const began = process.uptime();
+  console.log(`\n=== ${name}: ${part.about} (at ${Math.round(began)} s)`);
+  const result = await runPart(name, part);
+  const seconds = process.uptime() - began;
+  console.log(`=== ${name} took ${Math.round(seconds)} s`);
+  return { ...result, name, seconds };
 }
 
 function chooseParts(words: readonly string[]): readonly (readonly [string, Part])[] {
@@ -96,13 +117,13 @@ const chosen = chooseParts(process.argv.slice(2));
 mkdirSync(out, { recursive: true });
 installPrograms(chosen.flatMap(([, { needs = [] }]) => needs));
 
-const results: (PartResult & { readonly name: string; readonly seconds: number })[] = [];
+const started: Promise<TimedPart>[] = [];
 for (const [name, part] of chosen) {
-  const began = process.uptime();
-  console.log(`\n=== ${name}: ${part.about} (at ${Math.round(began)} s)`);
-  results.push({ ...(await runPart(name, part)), name, seconds: process.uptime() - began });
-  console.log(`=== ${name} took ${Math.round(process.uptime() - began)} s`);
+  const running = timePart(name, part);
+  started.push(running);
+  if (!part.isBackground) await running;
 }
+const results = await Promise.all(started);
 const timedFiles = results.flatMap(({ name, files = [] }) => files.map((file) => ({ ...file, name })));
 if (timedFiles.length > 0) console.log('\n=== the slowest files');
 for (const { name, seconds, path } of timedFiles.sort((a, b) => b.seconds - a.seconds).slice(0, slowestMax))

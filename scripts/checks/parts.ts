@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import type { Program } from './programs.ts';
 
 /** One check that `npm run test:all -- <name>` runs alone. */
@@ -10,6 +11,8 @@ export interface Part {
   readonly needs?: readonly Program[];
   /** A line for bash. If it fails, this machine cannot run the part, which is skipped with that output as the reason. */
   readonly probe?: string;
+  /** The next parts start without waiting for this one. For a part that uses about one processor, and no fixed port. */
+  readonly isBackground?: boolean;
 }
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
@@ -27,6 +30,11 @@ const withRegistry = (name: string, about: string, needs: readonly Program[] = [
 
 /** What `.ci/run` runs. */
 export const ciParts: Readonly<Record<string, Part>> = {
+  'first-server': {
+    ...withRegistry('first-server', 'an install, pushes, a second site and a reboot, under systemd', ['debootstrap']),
+    probe: 'scripts/checks/test-host.sh probe && node test/external/service/prepare.ts',
+    isBackground: true,
+  },
   audit: {
     about: 'known vulnerabilities of the dependencies',
     command: 'node scripts/checks/audit.mjs',
@@ -46,7 +54,13 @@ export const ciParts: Readonly<Record<string, Part>> = {
   },
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
   http: project('http', 'the duties of a proxy, and hostile HTTP'),
-  more: project('more', 'kills, stops, deploys, pushes, unchanged apps and Redis', ['redis-server', 'memcached']),
+  more: {
+    about: 'kills, stops, deploys, pushes, unchanged apps and Redis',
+    // These tests often wait, so one file for each processor would leave the processors idle.
+    command: `${vitest} --project more --maxWorkers=${Math.min(4, 2 * availableParallelism())}`,
+    isVitest: true,
+    needs: ['redis-server', 'memcached'],
+  },
 };
 
 /** What `npm run test:all` runs. */
