@@ -1,4 +1,5 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
+import { dropOldest } from '@limpet/core';
 
 /** How one exchange with the cluster ended, as any HTTP client sees it. */
 export type Reply =
@@ -129,10 +130,7 @@ export class CookieJar {
       const [name = ''] = pair.split('=', 1);
       this.#pairs.delete(name);
       this.#pairs.set(name, pair);
-      for (const oldest of this.#pairs.keys()) {
-        if (this.#pairs.size <= cookiesMax) break;
-        this.#pairs.delete(oldest);
-      }
+      dropOldest(this.#pairs, cookiesMax);
     }
   }
 

@@ -86,3 +86,8 @@ export class TransientMap<Key, Value> {
     this.#deletions = 0;
   }
 }
+
+/** Deletes the keys that were inserted first, until at most `sizeMax` are left. */
+export function dropOldest<Key>(table: Map<Key, unknown> | Set<Key>, sizeMax: number): void {
+  while (table.size > sizeMax) table.delete(table.keys().next().value as Key);
+}

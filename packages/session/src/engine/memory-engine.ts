@@ -5,6 +5,7 @@ import {
   buildCommit,
   type CommitInput,
   decideCommit,
+  dropOldest,
   dropResponse,
   type Encoded,
   findRequest,
@@ -159,8 +160,7 @@ export class MemoryEngine implements Engine {
     record.touchedAt = Math.min(record.touchedAt, this.#now());
     this.#sessions.delete(record.id);
     this.#tombstones.set(record.id, record);
-    const [oldest = record.id] = this.#tombstones.keys();
-    if (this.#tombstones.size > tombstonesMax) this.#tombstones.delete(oldest);
+    dropOldest(this.#tombstones, tombstonesMax);
   }
 
   /** Commits drive it, since only they add sessions. In an app's tests, a timer would keep `runAllTimers()` from ending, or outlive Jest's realm. */

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failureTime, type HeavySession, LimpetError, shortHash } from '@limpet/core';
+import { dropOldest, failureTime, type HeavySession, LimpetError, shortHash } from '@limpet/core';
 import type { FollowedSession } from '../base/api-types.ts';
 import type { ControlPeer, ControlServer } from '../base/control-server.ts';
 
@@ -94,8 +94,7 @@ export class SessionFinder {
   #remember(found: Found): Found {
     this.#known.delete(found.hash);
     this.#known.set(found.hash, found.id);
-    const [oldest] = this.#known.keys();
-    if (this.#known.size > knownMax && oldest !== undefined) this.#known.delete(oldest);
+    dropOldest(this.#known, knownMax);
     return found;
   }
 }

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { dropOldest } from '@limpet/core';
 import { encodeFrame, FrameReader } from '@limpet/transport';
 
 /** A worker that has sent nothing for `silentMs` counts as dead. That is less than the 5 s for which socket.io waits for replies. */
@@ -75,7 +76,7 @@ export class MachinePeers {
     for (const { questions } of this.#peers.values()) {
       if (isQueued) questions.set(question, reply);
       else setImmediate(() => this.#options.deliver(reply));
-      if (questions.size > questionsMax) questions.delete(questions.keys().next().value as number);
+      dropOldest(questions, questionsMax);
     }
   }
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
-import { formatAddress, type Member, type NodeId, type View } from '@limpet/core';
+import { dropOldest, formatAddress, type Member, type NodeId, type View } from '@limpet/core';
 import type { PeerLinks, PeerListener, Peers, PeerWatcher } from '@limpet/session';
 import { dial, type Link, type LinkHandlers, type LinkListener, listen, socketPath } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
@@ -132,7 +132,7 @@ export class AppPeers implements Peers {
       if (link.queuedBytes > waitingBytesMax) this.#report(`${peer} reads its messages too slowly and misses some`);
       else if (link.send(envelope) && envelope.question !== undefined) {
         questions.set(envelope.question, { topic, message: defaultReply });
-        if (questions.size > questionsMax) questions.delete(questions.keys().next().value as number);
+        dropOldest(questions, questionsMax);
       }
     }
     this.#machines?.send(envelope, defaultReply);

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { relative } from 'node:path';
+import { dropOldest } from '@limpet/core';
 import { type AfterFileCall, onFileCall, toPath } from './file-calls.ts';
 import { recordFileWrite } from './pending-files.ts';
 
@@ -79,7 +80,7 @@ export class OverwrittenFiles {
 function remember<Value>(map: Map<string, Value>, key: string, value: Value, max: number): void {
   map.delete(key);
   map.set(key, value);
-  if (map.size > max) map.delete(map.keys().next().value as string);
+  dropOldest(map, max);
 }
 
 /** Whether `fresh` continues `own` and not `others`: it brings back a word that they had removed, lacks one of theirs, and has a new one. */

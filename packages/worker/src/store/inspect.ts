@@ -3,6 +3,7 @@ import {
   assign,
   attributeBytes,
   type Death,
+  dropOldest,
   emptyInput,
   type HeavySession,
   type HeldSession,
@@ -125,9 +126,6 @@ export class SessionLocator {
       this.#deaths.delete(node);
       this.#deaths.set(node, performance.now());
     }
-    for (const node of this.#deaths.keys()) {
-      if (this.#deaths.size <= deathsMax) break;
-      this.#deaths.delete(node);
-    }
+    dropOldest(this.#deaths, deathsMax);
   }
 }
