@@ -91,9 +91,7 @@ export class DrillCounters {
     if (kind === 'refused') this.refused += 1;
     else if (kind === 'ran') this.executed += 1;
     else this.unknown += 1;
-    const counts = this.unacknowledged.get(this.#fault) ?? { unknown: 0, ran: 0, refused: 0 };
-    counts[kind] += 1;
-    this.unacknowledged.set(this.#fault, counts);
+    this.unacknowledged.getOrInsert(this.#fault, { unknown: 0, ran: 0, refused: 0 })[kind] += 1;
   }
 
   addNote(text: string): void {

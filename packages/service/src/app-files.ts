@@ -1,4 +1,4 @@
-import { type Dirent, existsSync, mkdtempSync, readdirSync, rmSync, type Stats } from 'node:fs';
+import { type Dirent, existsSync, mkdtempDisposableSync, readdirSync, type Stats } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { findUntrusted } from '@limpet/config';
@@ -206,14 +206,10 @@ export function listCloned(folder: string): readonly string[] {
 /** Asks git about the .gitignore files of a folder. The folder need not be a clone, so git gets an empty repository. */
 function askGitIgnore(folder: string, words: readonly string[], input = ''): readonly string[] {
   if (!existsSync(join(folder, '.gitignore'))) return [];
-  const empty = mkdtempSync(join(tmpdir(), 'limpet-git-'));
-  try {
-    tryProgram(['git', 'init', '--bare', empty]);
-    const git = ['git', `--git-dir=${empty}`, `--work-tree=${folder}`, '-C', folder];
-    return namesIn(tryProgram([...git, ...words], { input, timeout: gitTimeoutMs }));
-  } finally {
-    rmSync(empty, { recursive: true });
-  }
+  using empty = mkdtempDisposableSync(join(tmpdir(), 'limpet-git-'));
+  tryProgram(['git', 'init', '--bare', empty.path]);
+  const git = ['git', `--git-dir=${empty.path}`, `--work-tree=${folder}`, '-C', folder];
+  return namesIn(tryProgram([...git, ...words], { input, timeout: gitTimeoutMs }));
 }
 
 /** What the app's .gitignore files keep out of its repository, except what a build makes. */

@@ -51,8 +51,7 @@ export function throttle(
   { most, everyMs }: LogRate,
   nowMs = performance.now(),
 ): number | null {
-  const windows = windowsOf.get(log) ?? new Map();
-  windowsOf.set(log, windows);
+  const windows = windowsOf.getOrInsertComputed(log, () => new Map());
   const window = windows.get(key) ?? { sinceMs: nowMs, logged: 0, suppressed: 0 };
   windows.set(key, window);
   if (nowMs - window.sinceMs >= everyMs) Object.assign(window, { sinceMs: nowMs, logged: 0 });

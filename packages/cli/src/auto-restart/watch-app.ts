@@ -129,10 +129,8 @@ export function watchForChange(
   signal: AbortSignal,
   spent: Set<string>,
 ): { readonly changed: Promise<void>; readonly outdated: AbortSignal; close(): void } {
-  let onChange = (): void => {};
-  const changed = new Promise<void>((resolve) => {
-    onChange = resolve;
-  });
+  const { promise: changed, resolve } = Promise.withResolvers<void>();
+  const onChange = (): void => resolve();
   const outdated = new AbortController();
   const lists = listsOf(settings);
   const files = watchFiles(appFile, settings, (paths) => {

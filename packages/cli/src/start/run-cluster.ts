@@ -105,10 +105,7 @@ export async function runCluster(
   let failure: LimpetError | undefined;
   let code: ExitCode = 0;
   // The event comes after `cluster.stopped`, when the run directory is released too.
-  let onStopped = (): void => {};
-  const stopped = new Promise<void>((resolve) => {
-    onStopped = resolve;
-  });
+  const { promise: stopped, resolve: onStopped } = Promise.withResolvers<void>();
 
   const warn = (message: string): void => log.event({ kind: 'warning', message });
   let isReloadDue = false;

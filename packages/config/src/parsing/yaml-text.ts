@@ -86,11 +86,7 @@ export async function parseYaml(text: string, lengthMax: number, depthMax: numbe
   if (length > lengthMax) throw new Error(`its aliases expand to more than ${lengthMax / mib} MiB`);
 
   const places = new Map<unknown, readonly KeyPosition[]>();
-  const placesIn = (node: unknown): readonly KeyPosition[] => {
-    const found = places.get(node) ?? findPlaces(node);
-    places.set(node, found);
-    return found;
-  };
+  const placesIn = (node: unknown): readonly KeyPosition[] => places.getOrInsertComputed(node, findPlaces);
   const findPlaces = (node: unknown): readonly KeyPosition[] => {
     if (!isMap(node)) return [];
     const pairs = node.items.flatMap(({ key, value }) => (isScalar(key) ? [{ key, value }] : []));

@@ -132,9 +132,8 @@ export function findPoolProblems(settings: PoolsInput): readonly string[] {
     if (check?.port !== undefined && upstreams.some(({ url }) => upstreamSocketOf(url) !== null))
       problems.push(`pool ${name}: its health check has a port, which an upstream on a Unix socket cannot have`);
     for (const place of placesOf(hosts, paths)) {
-      const first = taken.get(place) ?? name;
+      const first = taken.getOrInsert(place, name);
       if (first !== name) problems.push(`pools ${first} and ${name} both have ${place}: nothing would reach ${name}`);
-      taken.set(place, first);
     }
   }
   return [...problems, ...planPools(settings).flatMap(findVersionProblems)];

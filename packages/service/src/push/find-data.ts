@@ -73,18 +73,13 @@ export function groupFiles(release: string, files: readonly string[], code: read
   const near = code.filter((path) => tops.has(path.split('/')[0]));
   const withCode = new Set(near.filter((path) => !isPlaceholder(path)).flatMap(foldersAbove));
   const withSource = new Set(near.filter(isCode).flatMap(foldersAbove));
-  const counts = new Map<string, number>();
-  for (const path of mains) counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
+  const byFolder = Map.groupBy(mains, (path) => dirname(path));
   const isFilled = (folder: string): boolean =>
     !withSource.has(folder) &&
-    (plainUploadsPattern.test(basename(folder)) || (counts.get(folder) ?? 0) >= folderFilesMin);
+    (plainUploadsPattern.test(basename(folder)) || (byFolder.get(folder)?.length ?? 0) >= folderFilesMin);
   const isWhole = (folder: string): boolean =>
     !isOutputFolder(basename(folder)) && (!withCode.has(folder) || isFilled(folder));
-  const groups = new Map<string, string[]>();
-  for (const path of mains) {
-    const place = foldersAbove(path).findLast(isWhole) ?? path;
-    if (groups.get(place)?.push(path) === undefined) groups.set(place, [path]);
-  }
+  const groups = Map.groupBy(mains, (path) => foldersAbove(path).findLast(isWhole) ?? path);
   const names = [...groups].flatMap(([place, paths]) =>
     paths.length > namedFilesMax ? `${place} (${paths.length} files)` : paths,
   );

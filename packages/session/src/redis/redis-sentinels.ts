@@ -47,10 +47,7 @@ export function connectSentinels(
   const probes = new LivenessProbes();
   let master: { address: string; epoch: number; connection: ReturnType<typeof connectServer> } | null = null;
   let isClosed = false;
-  let markFound = (): void => {};
-  const found = new Promise<void>((resolve) => {
-    markFound = resolve;
-  });
+  const { promise: found, resolve: markFound } = Promise.withResolvers<void>();
 
   function follow(reply: unknown): void {
     // The Sentinel that leads a failover shows the new epoch with the old address until it is done.

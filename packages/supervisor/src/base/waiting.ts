@@ -1,15 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InputTimeout } from '@limpet/system';
 
-/** A promise that is settled from outside; only the first time counts. */
-export interface Deferred<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T | Promise<T>) => void;
-  readonly reject: (error: unknown) => void;
-}
-
 /** `Promise.withResolvers`, but a rejection before the promise is awaited does not end the process. */
-export function defer<T>(): Deferred<T> {
+export function defer<T>(): PromiseWithResolvers<T> {
   const deferred = Promise.withResolvers<T>();
   deferred.promise.catch(() => {});
   return deferred;

@@ -1,6 +1,6 @@
 import { compareViews, type Death, formatAddress, type ToSupervisor, type View, type ViewNumber } from '@limpet/core';
 import type { DeathReport } from '../base/events.ts';
-import { type Deferred, defer } from '../base/waiting.ts';
+import { defer } from '../base/waiting.ts';
 import type { CurrentLog } from '../session-log/current-log.ts';
 
 /** How long the command and the log wait for the figures of a death. The report in `status` also gets those that come later. */
@@ -19,7 +19,7 @@ interface OpenReport {
   readonly took: Record<string, number>;
   /** Whether these counts will add up to all its sessions. */
   isCountable: boolean;
-  readonly final: Deferred<DeathReport>;
+  readonly final: PromiseWithResolvers<DeathReport>;
   readonly timer: NodeJS.Timeout;
   /** The report is complete when this is empty. */
   readonly awaited: Set<AwaitedEvent>;

@@ -66,8 +66,7 @@ export class ClusterMetrics {
     const { use, work } = stats;
     if (use === undefined || work === undefined) return;
     this.#recordUsage(name, use);
-    const totals = this.#works.get(name) ?? new CumulativeTotals<WorkerCounters>(noCounts(workerMetrics), addWork);
-    this.#works.set(name, totals);
+    const totals = this.#works.getOrInsertComputed(name, () => new CumulativeTotals(noCounts(workerMetrics), addWork));
     totals.record(incarnation, work);
   }
 
@@ -134,9 +133,7 @@ export class ClusterMetrics {
 
   #recordUsage(name: string, use: ProcessUsage): void {
     this.#uses.set(name, use);
-    const lag = this.#lags.get(name) ?? new Peak();
-    this.#lags.set(name, lag);
-    lag.record(use.loopLagMs, performance.now());
+    this.#lags.getOrInsertComputed(name, () => new Peak()).record(use.loopLagMs, performance.now());
   }
 }
 

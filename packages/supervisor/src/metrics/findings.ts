@@ -16,9 +16,8 @@ type SecretsReport = Pick<AppSessions, 'secrets'>;
 function hasOtherSecrets(reports: readonly SecretsReport[]): boolean {
   const first = new Map<string, readonly string[]>();
   for (const [cookie, digests] of reports.flatMap(({ secrets = [] }) => secrets)) {
-    const known = first.get(cookie) ?? digests;
+    const known = first.getOrInsert(cookie, digests);
     if (!digests.some((digest) => known.includes(digest))) return true;
-    first.set(cookie, known);
   }
   return false;
 }

@@ -108,8 +108,12 @@ export class ResponseJudge {
       if (!version.readyAts.has(slot.id)) version.readyAts.set(slot.id, readyAt);
       version.wasUnavailable ||= worker.wasUnavailable === true;
       const counted = this.#figures.responsesOf(slot.id, incarnation);
-      const record = this.#workers.get(worker) ?? { counted, failedAtMs: null, hasServed: false, expectsRequests };
-      this.#workers.set(worker, record);
+      const record = this.#workers.getOrInsert(worker, {
+        counted,
+        failedAtMs: null,
+        hasServed: false,
+        expectsRequests,
+      });
       return takeSample(record, counted, readyAt, nowMs).map((sample) => ({ worker, record, sample }));
     });
     this.#samples = keepRecent([...this.#samples, ...fresh.map(({ sample }) => sample)], nowMs);
@@ -123,16 +127,14 @@ export class ResponseJudge {
   }
 
   #recordOf(version: string): VersionRecord {
-    const record = this.#versions.get(version) ?? {
+    return this.#versions.getOrInsertComputed(version, () => ({
       counted: noResponses,
       readyAts: new Map(),
       wasUnavailable: false,
       later: noResponses,
       history: [],
       samples: [],
-    };
-    this.#versions.set(version, record);
-    return record;
+    }));
   }
 
   #historyOf(version: string): readonly ResponseSample[] {

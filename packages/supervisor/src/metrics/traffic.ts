@@ -107,11 +107,7 @@ export class TrafficTotals {
   readonly #present = new Map<string, BalancerCounters>();
 
   record(balancer: string, incarnation: number, nodes: BalancerCounters): void {
-    let totals = this.#totals.get(balancer);
-    if (totals === undefined) {
-      totals = new CumulativeTotals<BalancerCounters>([], addReports);
-      this.#totals.set(balancer, totals);
-    }
+    const totals = this.#totals.getOrInsertComputed(balancer, () => new CumulativeTotals([], addReports));
     totals.record(incarnation, nodes);
     this.#present.set(balancer, nodes);
   }

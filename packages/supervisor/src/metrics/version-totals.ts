@@ -79,9 +79,7 @@ export class VersionTotals {
   }
 
   #accountOf(node: string): NodeAccount {
-    const account = this.#nodes.get(node) ?? { version: null, counted: noRequests };
-    this.#nodes.set(node, account);
-    return account;
+    return this.#nodes.getOrInsert(node, { version: null, counted: noRequests });
   }
 }
 

@@ -182,11 +182,9 @@ export class Jobs {
 
   #outputOf(job: Job): OutputFile {
     const { name: node } = job;
-    const output =
-      this.#outputs.get(job) ??
-      this.#environment.openOutput(node, (line) => this.#environment.emit({ kind: 'output', node, line }));
-    this.#outputs.set(job, output);
-    return output;
+    return this.#outputs.getOrInsertComputed(job, () =>
+      this.#environment.openOutput(node, (line) => this.#environment.emit({ kind: 'output', node, line })),
+    );
   }
 
   /** Records the start in this turn, or rejects. */

@@ -65,17 +65,13 @@ export async function readLogTail(path: string, count: number): Promise<readonly
 }
 
 async function readEnd(path: string, bytesMax: number): Promise<{ readonly bytes: Buffer; readonly isCut: boolean }> {
-  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
+  await using file = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return null;
     throw error;
   });
   if (file === null) return { bytes: Buffer.alloc(0), isCut: false };
-  try {
-    const { size } = await file.stat();
-    const start = Math.max(0, size - bytesMax);
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(size - start), 0, size - start, start);
-    return { bytes: buffer.subarray(0, bytesRead), isCut: start > 0 };
-  } finally {
-    await file.close();
-  }
+  const { size } = await file.stat();
+  const start = Math.max(0, size - bytesMax);
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(size - start), 0, size - start, start);
+  return { bytes: buffer.subarray(0, bytesRead), isCut: start > 0 };
 }

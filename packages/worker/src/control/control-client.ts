@@ -38,10 +38,7 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, onOrphaned:
     const listeners: ((message: FromSupervisor) => void)[] = [];
     const welcomed: (() => void)[] = [];
     let isWelcomed = false;
-    let letRun: (message: RunMessage) => void = () => {};
-    const mayRun = new Promise<RunMessage>((allow) => {
-      letRun = allow;
-    });
+    const { promise: mayRun, resolve: letRun } = Promise.withResolvers<RunMessage>();
     const onWelcome = (welcome: Welcome): void => {
       isWelcomed = true;
       if (welcome.awaitsRun !== true) letRun({ kind: 'run' });

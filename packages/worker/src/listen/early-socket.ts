@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ServerResponse } from 'node:http';
 import type { Server, Socket } from 'node:net';
+import { afterInput } from '@limpet/system';
 import { openServer } from './app-socket.ts';
 
 const requestChannel = 'http.server.request.start';
@@ -10,18 +11,12 @@ const requestChannel = 'http.server.request.start';
  * it, and so do the app's calls to its own port.
  */
 export class EarlySocket {
+  readonly #opened = Promise.withResolvers<string>();
   /** Resolves with the socket's path when it is open. */
-  readonly path: Promise<string>;
-  #opened: (path: string) => void = () => {};
+  readonly path = this.#opened.promise;
   #server: Server | null = null;
   readonly #connections = new Set<Socket>();
   #isClosed = false;
-
-  constructor() {
-    this.path = new Promise((resolve) => {
-      this.#opened = resolve;
-    });
-  }
 
   get isClosed(): boolean {
     return this.#isClosed;
@@ -37,7 +32,7 @@ export class EarlySocket {
       });
       accept(socket);
     });
-    this.#opened(path);
+    this.#opened.resolve(path);
   }
 
   /** Call when the app is ready. Later calls of the app go through the balancer, and those that have begun go on. */
@@ -46,12 +41,10 @@ export class EarlySocket {
     this.#isClosed = true;
     // A connection that the app has just made is accepted in the next turn of the event loop.
     void this.path.then(() =>
-      setImmediate(() =>
-        setImmediate(() => {
-          this.#server?.close();
-          this.#endIfUnused();
-        }),
-      ),
+      afterInput(() => {
+        this.#server?.close();
+        this.#endIfUnused();
+      }),
     );
   }
 

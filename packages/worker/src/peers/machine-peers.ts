@@ -102,12 +102,11 @@ export class MachinePeers {
   }
 
   #onMessage(message: MachineMessage, from: string): void {
-    const peer = this.#peers.get(from) ?? {
+    const peer = this.#peers.getOrInsertComputed(from, () => ({
       silentBeats: 0,
       firstQuestion: this.#lastQuestion + 1,
       questions: new Map(),
-    };
-    this.#peers.set(from, peer);
+    }));
     peer.silentBeats = 0;
     if (message.kind === 'hello') this.#queue({ kind: 'heartbeat' });
     else if (message.kind === 'goodbye') this.#remove(from);

@@ -29,8 +29,7 @@ const listenersByName = new Map<string, FileCallListener[]>();
 
 /** `name`: of the form with a callback, such as `writeFile`. */
 export function onFileCall(name: string, listener: FileCallListener): void {
-  const listeners = listenersByName.get(name) ?? [];
-  listenersByName.set(name, listeners);
+  const listeners = listenersByName.getOrInsert(name, []);
   if (listeners.push(listener) > 1) return;
   const forms = [
     [fs, `${name}Sync`, callSync],

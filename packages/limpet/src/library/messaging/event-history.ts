@@ -111,9 +111,8 @@ export class EventHistory {
   }
 
   #advance(stamp: Stamp): Stream {
-    const stream = this.#streams.get(stamp.stream) ?? { events: [], first: 0, last: stamp };
+    const stream = this.#streams.getOrInsertComputed(stamp.stream, () => ({ events: [], first: 0, last: stamp }));
     if (stamp.number > stream.last.number) stream.last = stamp;
-    this.#streams.set(stamp.stream, stream);
     return stream;
   }
 }
