@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError, unreachable } from '@limpet/core';
 import type { DeathReport, NodeStatus, Status } from '@limpet/supervisor';
+import { sendSignal } from '@limpet/system';
 import { answerMs } from './client.ts';
 import { waitUntil } from './closed-loop.ts';
 import type { DrillCluster } from './cluster.ts';
@@ -253,16 +254,9 @@ async function hang(drill: FaultContext, status: Status): Promise<InjectedFault>
       );
     }
   }
-  for (const { pid } of victims) continueIfThere(pid);
+  // As a rule the cluster has killed the process by now.
+  for (const { pid } of victims) sendSignal(pid, 'SIGCONT');
   return { victims: addresses, outage };
-}
-
-function continueIfThere(pid: number): void {
-  try {
-    process.kill(pid, 'SIGCONT');
-  } catch {
-    // The cluster has killed the process, as expected.
-  }
 }
 
 async function killBalancer(drill: FaultContext, { balancers }: Status): Promise<InjectedFault> {

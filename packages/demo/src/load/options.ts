@@ -118,18 +118,10 @@ const defaultUrl = 'http://127.0.0.1:8080';
 /** Where the app is: as asked, else as the running cluster wrote into its run directory, else the default. */
 export async function findTarget(url: string | null, runDir: string): Promise<string> {
   if (url !== null) return url;
-  const text = await readFile(join(runDir, 'cluster.json'), 'utf8').catch(() => '{}');
-  const found: unknown = parseObject(text)?.url;
+  const found: unknown = await readFile(join(runDir, 'cluster.json'), 'utf8')
+    .then((text) => JSON.parse(text).url)
+    .catch(() => null);
   return typeof found === 'string' && URL.canParse(found) ? found : defaultUrl;
-}
-
-function parseObject(text: string): Record<string, unknown> | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
-  } catch {
-    return null;
-  }
 }
 
 /** Why the app at `url` cannot be loaded, or null when it has a counter. */

@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { findPackageJSON } from 'node:module';
 import { join } from 'node:path';
 import { packageFiles } from '@limpet/cli-base/package-files';
+import { attempt } from '@limpet/core';
 import { randomEndpoint } from '../endpoint.ts';
 import {
   type AuxiliaryServer,
@@ -60,13 +61,7 @@ export function baselineSetups(plan: BaselinePlan): readonly BenchmarkSetup[] {
 const librariesOf = (folder: string): string => join(folder, 'app.js');
 
 function missingLibrary(folder: string, names: readonly string[]): string | null {
-  const missing = names.filter((name) => {
-    try {
-      return findPackageJSON(name, librariesOf(folder)) === undefined;
-    } catch {
-      return true;
-    }
-  });
+  const missing = names.filter((name) => attempt(() => findPackageJSON(name, librariesOf(folder)) === undefined, true));
   return missing.length === 0 ? null : `not in this project: npm install ${missing.join(' ')}`;
 }
 

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { attempt } from '@limpet/core';
 import {
   type FormerLife,
   type FormerSession,
@@ -71,12 +72,8 @@ function limit(life: FormerLife, known: KnownKey | undefined): { readonly ms: nu
 }
 
 function parse(text: unknown): { cookie: { expires?: string | null } } | null {
-  try {
-    const session = JSON.parse(String(text));
-    return typeof session?.cookie === 'object' && session.cookie !== null ? session : null;
-  } catch {
-    return null;
-  }
+  const session = attempt(() => JSON.parse(String(text)), null);
+  return typeof session?.cookie === 'object' && session.cookie !== null ? session : null;
 }
 
 /**

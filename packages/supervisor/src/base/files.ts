@@ -77,12 +77,8 @@ export function isOtherFolder(path: string, folder: string): boolean {
 
 /** What can still be written to the file system of `path`; infinite if that is unknown or has no limit. */
 export function freeBytesAt(path: string): number {
-  try {
-    const { blocks, bavail, bsize } = statfsSync(path);
-    return blocks > 0 ? bavail * bsize : Number.POSITIVE_INFINITY;
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
+  const stats = attempt(() => statfsSync(path), null);
+  return stats !== null && stats.blocks > 0 ? stats.bavail * stats.bsize : Number.POSITIVE_INFINITY;
 }
 
 /** Why a folder on a file system with this lack cannot be the run directory. */

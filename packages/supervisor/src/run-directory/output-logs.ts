@@ -1,6 +1,7 @@
-import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { attempt } from '@limpet/core';
+import { namesIn } from '../base/files.ts';
 import { findLastLines, LineReader, lineEnd } from './line-reader.ts';
 import { type OutputTime, readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
@@ -8,12 +9,8 @@ import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
 /** The names of the logs in a run directory: `n1`, `b1`, `access`, … Throws LIMPET_OTHER_USER if this user may not read it. */
 export function listLogs(runDir: string): readonly string[] {
   const { logs } = findRunDirectory(runDir);
-  try {
-    const names = readdirSync(logs).flatMap((name) => /^([\w-]+)\.log$/.exec(name)?.[1] ?? []);
-    return names.sort(new Intl.Collator('en', { numeric: true }).compare);
-  } catch {
-    return [];
-  }
+  const names = namesIn(logs).flatMap((name) => /^([\w-]+)\.log$/.exec(name)?.[1] ?? []);
+  return names.sort(new Intl.Collator('en', { numeric: true }).compare);
 }
 
 /** One output file, read from outside the cluster. */

@@ -1,4 +1,5 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { attempt } from '@limpet/core';
 
 /** The output file had `size` bytes at `mtimeMs`. */
 export interface OutputTime {
@@ -14,12 +15,8 @@ const recordsMax = 32_768;
 const indexOf = (logPath: string): string => `${logPath}.times`;
 
 function readRecords(logPath: string): Buffer {
-  try {
-    const bytes = readFileSync(indexOf(logPath));
-    return bytes.subarray(0, bytes.length - (bytes.length % recordBytes));
-  } catch {
-    return Buffer.alloc(0);
-  }
+  const bytes = attempt(() => readFileSync(indexOf(logPath)), Buffer.alloc(0));
+  return bytes.subarray(0, bytes.length - (bytes.length % recordBytes));
 }
 
 /** The oldest first; none if the file has no index. */

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import type { Lifetimes } from '@limpet/core';
+import { attempt, type Lifetimes } from '@limpet/core';
 import { isRetiredLog, logFormat } from '@limpet/session-log';
 import { bootId, clockZeroNow, isSupervised, startTimeOf } from '@limpet/system';
 import { isOtherFolder, namesIn, readJson, reasonOf, replaceFile } from '../base/files.ts';
@@ -182,13 +182,8 @@ export const isOfOtherMachine = (folder: LogFolder | null): boolean =>
 
 /** Equal for processes that see the same files and processes; null without /proc. */
 function containerId(): string | null {
-  try {
-    return [hostname(), statSync('/').dev, ...['mnt', 'pid'].map((kind) => readlinkSync(`/proc/self/ns/${kind}`))].join(
-      ' ',
-    );
-  } catch {
-    return null;
-  }
+  const namespaceOf = (kind: string): string => readlinkSync(`/proc/self/ns/${kind}`);
+  return attempt(() => [hostname(), statSync('/').dev, namespaceOf('mnt'), namespaceOf('pid')].join(' '), null);
 }
 
 /** Marks the logs as those of an earlier run. None of their writers may be alive. */

@@ -1,5 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { delimiter } from 'node:path';
+import { attempt } from '@limpet/core';
 import { onModuleLoaded } from './loaded-modules.ts';
 
 const variable = 'NODE_APP_INSTANCE';
@@ -35,11 +36,7 @@ function hideOnce(): void {
 
 function hasInstanceFile(instance: string | undefined): boolean {
   const argument = process.argv.find((word) => word.startsWith('--NODE_CONFIG_DIR='))?.replace(/^.*?=/, '');
-  return (argument || process.env.NODE_CONFIG_DIR || 'config').split(delimiter).some((folder) => {
-    try {
-      return readdirSync(folder).some((name) => name.includes(`-${instance}.`));
-    } catch {
-      return false;
-    }
-  });
+  return (argument || process.env.NODE_CONFIG_DIR || 'config')
+    .split(delimiter)
+    .some((folder) => attempt(() => readdirSync(folder), []).some((name) => name.includes(`-${instance}.`)));
 }

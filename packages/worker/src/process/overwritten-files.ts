@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { relative } from 'node:path';
-import { dropOldest } from '@limpet/core';
+import { attempt, dropOldest } from '@limpet/core';
 import { type AfterFileCall, onFileCall, toPath } from './file-calls.ts';
 import { recordFileWrite } from './pending-files.ts';
 
@@ -94,12 +94,8 @@ function ignoresChange(...versions: readonly [own: Buffer, others: Buffer, fresh
 
 /** Returns an empty string if `stat` fails. The app's own call reports any error that concerns it. */
 function stampOf(path: string): string {
-  try {
-    const { ino, size, mtimeNs } = fs.statSync(path, { bigint: true });
-    return `${ino} ${size} ${mtimeNs}`;
-  } catch {
-    return '';
-  }
+  const stat = attempt(() => fs.statSync(path, { bigint: true }), null);
+  return stat === null ? '' : `${stat.ino} ${stat.size} ${stat.mtimeNs}`;
 }
 
 const { readFileSync } = fs;

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deserialize, serialize } from 'node:v8';
+import { attempt } from '@limpet/core';
 import type { PeerLinks } from '@limpet/session';
 import type { Session } from 'socket.io-adapter';
 import { asSent } from './as-sent.ts';
@@ -287,12 +288,8 @@ const argumentsOf = ({ event, offset }: Replayed): unknown[] => [...deserialize(
 
 /** A string, because it is smaller than a buffer and quick to compare. Null if V8 cannot copy the value, or if it is too large to send. */
 function pack(data: unknown): string | null {
-  try {
-    const bytes = serialize(asSent(data));
-    return bytes.length > batchBytesMax ? null : bytes.toString('latin1');
-  } catch {
-    return null;
-  }
+  const bytes = attempt(() => serialize(asSent(data)), null);
+  return bytes === null || bytes.length > batchBytesMax ? null : bytes.toString('latin1');
 }
 
 const unpack = (text: string): unknown => deserialize(Buffer.from(text, 'latin1'));
