@@ -27,6 +27,7 @@ const gitTimeoutMs = 60_000;
 
 /** SQLite keeps a part of a database in files with these endings, beside the main file. */
 export const sqliteEndings: readonly string[] = ['-wal', '-shm', '-journal'];
+export const withSqliteParts = (path: string): readonly string[] => [path, ...sqliteEndings.map((end) => path + end)];
 
 export const isInside = (path: string, folder: string): boolean => (path + sep).startsWith(folder + sep);
 

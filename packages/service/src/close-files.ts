@@ -5,7 +5,7 @@ import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
 import { canWrite, closedListOf, may } from './access.ts';
-import { findOwnFiles, isInside, sqliteEndings } from './app-files.ts';
+import { findOwnFiles, isInside, withSqliteParts } from './app-files.ts';
 import { Changes, readPresent, realOf, statOf } from './changes.ts';
 import { looksLikeSqlite } from './file-kinds.ts';
 import { readServices, type Service, stateFolderOf, userOf } from './installed-services.ts';
@@ -127,7 +127,7 @@ export class ClosedFiles {
     const configs = readdirSync(folder).filter((name) => configPattern.test(name));
     const inner = findInnerServices(folder);
     const all = [
-      ...[...data.map(inFolder), ...written].flatMap((path) => ['', ...sqliteEndings].map((ending) => path + ending)),
+      ...[...data.map(inFolder), ...written].flatMap(withSqliteParts),
       ...[...[...found.envFiles, ...configs].map(inFolder), ...secrets].filter((path) =>
         statOf(realOf(path) ?? '')?.isFile(),
       ),

@@ -7,6 +7,7 @@ import type { TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findConfigFiles, findUntrusted, flagOf, storedNames } from '@limpet/config';
+import { realOf } from './changes.ts';
 import { type Account, findAccount, serviceError } from './machine.ts';
 
 /** What `limpet service install` was asked for. Its units have its name. */
@@ -79,6 +80,7 @@ export function serviceAccountOf(service: Pick<Service, 'name' | 'user'>): Accou
 
 /** Has the run directory, the repository, the releases and what they share. It is the home of a system user. */
 export const stateFolderOf = (name: string): string => `/var/lib/${name}`;
+export const realStateOf = (name: string): string => realOf(stateFolderOf(name)) ?? stateFolderOf(name);
 
 export const repositoryOf = (name: string): string => join(stateFolderOf(name), 'repo.git');
 

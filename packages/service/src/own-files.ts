@@ -18,12 +18,14 @@ import {
   outermost,
   sqliteEndings,
   walk,
+  withSqliteParts,
 } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
 import { ClosedFiles, findInnerServices } from './close-files.ts';
 import { findSharedNextOutput, unshareNextOutput } from './install/next-builds.ts';
 import {
   hasApp,
+  realStateOf,
   recordFileOf,
   repositoryOf,
   type Service,
@@ -89,8 +91,6 @@ export const formatInstall = (name: string, flag: string, paths: readonly string
 /** For a path that does not exist yet. */
 const isFileName = (path: string): boolean => /^\.env|.\.\w+$/.test(basename(path));
 
-const withEndings = (path: string): readonly string[] => ['', ...sqliteEndings].map((ending) => path + ending);
-
 /**
  * The secrets and data of an installation: the app can read and write them, and they outlive its releases. Root changes the app's folder
  * only for what its own flags name, and for what that folder itself has. What the releases or `shared.txt` add concerns only the user.
@@ -120,7 +120,7 @@ export class OwnFiles {
     const folder = resolveSafely(plan.folder);
     if (folder === null)
       throw serviceError(`another user can change where ${plan.folder} leads: run the command in the real folder`);
-    [this.#folder, this.#state] = [folder, realOf(stateFolderOf(plan.name)) ?? stateFolderOf(plan.name)];
+    [this.#folder, this.#state] = [folder, realStateOf(plan.name)];
     const linked = outermost(plan.writable ?? []).find((path) => hasLinkAbove(folder, path));
     if (linked !== undefined) throw serviceError(`a folder above ${linked} is a symlink: name that folder instead`);
     this.#closed = new ClosedFiles(plan, account, changes, folder, this.#state);
@@ -331,7 +331,7 @@ export class OwnFiles {
     if (statOf(own) === undefined && isMoved) return false;
     makeAppFolder(own, this.#changes);
     const real = this.#isLinkToHome(path) ? this.#homeOf(path) : own;
-    return withEndings(real).filter((one) => giveTo(this.#account, one, this.#changes)).length > 0;
+    return withSqliteParts(real).filter((one) => giveTo(this.#account, one, this.#changes)).length > 0;
   }
 
   /** A link that a person has made keeps its target, a folder stays on its own disk, and what the app does not write stays root's. */
@@ -462,7 +462,7 @@ export function describeOwnFiles(service: Service): readonly string[] {
   const account = findAccount(userOf(service));
   if (account === null) return [];
   return asUser(account, () => {
-    const state = realOf(stateFolderOf(service.name)) ?? stateFolderOf(service.name);
+    const state = realStateOf(service.name);
     const named = [...readSharedList(state).map(({ path }) => path), ...(service.writable ?? [])];
     // The app may have replaced a link to `shared` with a newer file.
     const places = [realOf(workingFolderOf(service)) ?? service.folder, join(state, 'shared')];

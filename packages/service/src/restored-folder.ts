@@ -3,14 +3,12 @@ import { dirname, join } from 'node:path';
 import { findUntrusted } from '@limpet/config';
 import { giveTo } from './access.ts';
 import { listLinks } from './app-files.ts';
-import { type Changes, realOf, statOf } from './changes.ts';
-import { type Service, stateFolderOf, userOf } from './installed-services.ts';
+import { type Changes, statOf } from './changes.ts';
+import { realStateOf, type Service, stateFolderOf, userOf } from './installed-services.ts';
 import { type Account, accountOf, findAccount } from './machine.ts';
 import { resolveSafely, setAccess } from './root-changes.ts';
 
 /* A service's folder from the backup of another machine. The number of its owner means nobody here, or somebody else. */
-
-const realStateOf = (name: string): string => realOf(stateFolderOf(name)) ?? stateFolderOf(name);
 
 /** Whether an earlier install has left a link in the app's folder, where only root can make one. */
 const hasLinkToShared = ({ name, folder }: Service): boolean =>

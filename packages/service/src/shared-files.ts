@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings } from './app-files.ts';
+import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings, withSqliteParts } from './app-files.ts';
 import { type Changes, readPresent, realOf, statOf } from './changes.ts';
 import { isDatabaseFolder, isSqlite, plainUploadsPattern } from './file-kinds.ts';
 import { runProgram, serviceError, tryProgram } from './machine.ts';
@@ -212,8 +212,7 @@ export class SharedFiles {
       isSameFile(from, to) &&
       !sqliteEndings.some((end) => statOf(from + end)?.size || statOf(to + end)?.size)
     ) {
-      for (const rest of ['', ...sqliteEndings].map((ending) => from + ending).filter(statOf))
-        this.#changes.remove(rest);
+      for (const rest of withSqliteParts(from).filter(statOf)) this.#changes.remove(rest);
     } else {
       const wins = place === this.#places.current || origin === realOf(join(this.#places.current, path));
       const aside = this.asideOf(wins ? 'shared' : place, path);

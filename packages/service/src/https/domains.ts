@@ -1,7 +1,8 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { domainToASCII } from 'node:url';
-import { httpPort, httpsPort, LimpetError } from '@limpet/core';
+import { usageError } from '@limpet/cli-base/line/command';
+import { httpPort, httpsPort } from '@limpet/core';
 import { recordsFolder, type Service } from '../installed-services.ts';
 
 /* `--domain` stands for flags of `limpet start`. A service's record has only those flags. */
@@ -22,26 +23,24 @@ export function domainsOf(service: Pick<Service, 'name' | 'start'> | undefined):
   return service.start.flags['--server-names']?.flatMap((list) => list.split(',')) ?? [];
 }
 
-const refusal = (problem: string): LimpetError => new LimpetError('LIMPET_USAGE', { problem });
-
 export const publicName = /^(?=.{1,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]$/;
 
 /** The name as a certificate has it: in small ASCII letters, and without a final dot. */
 function readDomain(flag: string, text: string): string {
   if (text.includes('*'))
-    throw refusal(
+    throw usageError(
       `${flag} ${text} is a wildcard, which cannot be validated on port 80: pass each name with its own ${flag}`,
     );
   if (isIP(text.replace(/^\[|]$/g, '')) !== 0)
-    throw refusal(`${flag} ${text} is an address: point a host name to it, and pass that name`);
+    throw usageError(`${flag} ${text} is an address: point a host name to it, and pass that name`);
   if (/[/:?#@\\]/.test(text)) {
     const url = text.includes('//') ? text : `https://${text}`;
     const host = (URL.canParse(url) && new URL(url).hostname) || 'shop.example';
-    throw refusal(`${flag} ${text} is a URL, or a part of one: pass only the host name, as in ${flag} ${host}`);
+    throw usageError(`${flag} ${text} is a URL, or a part of one: pass only the host name, as in ${flag} ${host}`);
   }
   const name = domainToASCII(text.replace(/\.$/, ''));
   if (publicName.test(name)) return name;
-  throw refusal(
+  throw usageError(
     `${flag} "${text}" is not a public host name: pass one such as shop.example, made of letters, digits, - and dots`,
   );
 }
@@ -70,10 +69,10 @@ export function chooseDomains(flags: ReadonlyMap<string, readonly string[]>, nam
   // With the owner's own certificate, --redirect-from is only a flag of `limpet start`.
   const moved = former.length + added.length === 0 ? [] : read('--redirect-from');
   for (const name of dropped) {
-    if (added.includes(name)) throw refusal(`give either --domain or --drop-domain for ${name}`);
-    if (moved.includes(name)) throw refusal(`pass either --redirect-from or --drop-domain for ${name}`);
+    if (added.includes(name)) throw usageError(`give either --domain or --drop-domain for ${name}`);
+    if (moved.includes(name)) throw usageError(`pass either --redirect-from or --drop-domain for ${name}`);
     if (!former.includes(name))
-      throw refusal(`--drop-domain ${name} is not a name of the service, which has ${former.join(', ') || 'none'}`);
+      throw usageError(`--drop-domain ${name} is not a name of the service, which has ${former.join(', ') || 'none'}`);
   }
   const all = [...new Set([...former, ...added, ...moved])].filter((name) => !dropped.includes(name));
   const redirected = all.filter(
@@ -81,7 +80,7 @@ export function chooseDomains(flags: ReadonlyMap<string, readonly string[]>, nam
   );
   const served = all.filter((name) => !redirected.includes(name));
   if (served.length === 0 && redirected.length > 0)
-    throw refusal(
+    throw usageError(
       `no name would be left to which ${redirected.join(' and ')} can be redirected: add the site's main name with --domain`,
     );
   return { domains: [...served, ...redirected], redirected };
@@ -140,13 +139,13 @@ interface FlagSources {
 export function chooseStartFlags(sources: FlagSources): Flags {
   const { name, domains, redirected, hadDomains, hasIpv6, inner, kept, given } = sources;
   if ('--behind-front' in given && inner === undefined)
-    throw refusal('the install sets --behind-front itself, from the second site with --domain on: leave that out');
+    throw usageError('the install sets --behind-front itself, from the second site with --domain on: leave that out');
   if (domains.length === 0) return { ...(hadDomains ? withoutDomains(kept) : kept), ...given };
   const fixed = { ...fixedFlagsOf(name, domains, hasIpv6), ...(inner && flagsBehindFront(inner)) };
   const clashes = Object.keys(fixed).filter((flag) => flag in given && given[flag]?.join() !== fixed[flag]?.join());
   if (clashes.length > 0) {
     const drop = hadDomains ? `, or turn off HTTPS with --drop-domain ${domains.join()}` : '';
-    throw refusal(`--domain ${domains.join()} sets ${clashes.join(' and ')} itself: leave that out${drop}`);
+    throw usageError(`--domain ${domains.join()} sets ${clashes.join(' and ')} itself: leave that out${drop}`);
   }
   const { '--redirect-from': _, ...flags }: Flags = { ...kept, ...given, ...fixed };
   return {

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, realpathSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { isInside, sqliteEndings } from '../app-files.ts';
+import { isInside, withSqliteParts } from '../app-files.ts';
 import { type Changes, statOf } from '../changes.ts';
 import { repositoryOf, stateFolderOf } from '../installed-services.ts';
 import { runProgram, tryProgram } from '../machine.ts';
@@ -24,7 +24,7 @@ export function prepareReleases({ name, folder, runDir }: ServicePlan, own: OwnF
   if (statOf(join(state, 'current')) !== undefined) return;
   const first = join(state, 'releases', firstRelease);
   const source = realpathSync(folder);
-  const shared = own.shared.flatMap(({ path }) => ['', ...sqliteEndings].map((ending) => path + ending));
+  const shared = own.shared.flatMap(({ path }) => withSqliteParts(path));
   for (const path of [first, besideRelease('made', first)]) changes.makeFolder(dirname(path));
   // Without the link, a release of this name may be all that is left of the app's files.
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);

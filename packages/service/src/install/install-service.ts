@@ -12,6 +12,7 @@ import { type Account, asUser, problemOf, runProgram, serviceError, tryProgram }
 import { OwnFiles } from '../own-files.ts';
 import type { InstallRequest } from '../plan/plan-service.ts';
 import { addressesIn, assertPortsAreFree } from '../ports.ts';
+import { ignoreSignals } from '../push/push-lock.ts';
 import { adoptRestored, findRestoredOwner } from '../restored-folder.ts';
 import { resolveSafely } from '../root-changes.ts';
 import { type ServicePlan, unitsFolder } from '../service-files.ts';
@@ -48,7 +49,7 @@ export async function installService(
 
   const wasWanted = units.isWanted;
   // Ctrl-C also ends the program for which this process waits, so the install fails and is undone.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
+  ignoreSignals();
   let served: Served;
   try {
     served = await applyChanges({ ...request, installed, formerUser, certificate, units, changes, say });

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { printable } from '@limpet/core';
 import { listCacheFolders } from '@limpet/worker/next-cache';
-import { isInside, outermost, pathBelow, walk } from '../app-files.ts';
+import { isInside, outermost, pathBelow, walk, withSqliteParts } from '../app-files.ts';
 import { type Changes, realOf, statOf } from '../changes.ts';
 import { dataFolderPattern, isDatabaseFile, isUploadFolder } from '../file-kinds.ts';
 import { runProgram } from '../machine.ts';
@@ -75,7 +75,7 @@ export function unshareNextOutput(places: SharedPlaces, path: string, data: read
     const skipped = [
       ...data.flatMap((one) => pathBelow(path, one) ?? []),
       ...caches.flatMap((cache) => pathBelow(inside || '.', cache) ?? []),
-    ].flatMap((one) => ['', '-wal', '-shm', '-journal'].map((ending) => join(source, one + ending)));
+    ].flatMap((one) => withSqliteParts(one).map((part) => join(source, part)));
     copyWithout(source, own, skipped, changes);
   }
   const stays = statOf(home) === undefined ? '' : ` The old copy stays in ${home}`;

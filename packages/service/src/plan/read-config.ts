@@ -3,7 +3,7 @@ import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { type ConfigFile, findConfigFiles, loadSettings, options, type ResolvedOptions } from '@limpet/config';
 import { isInside } from '../app-files.ts';
 import { realOf, statOf } from '../changes.ts';
-import { stateFolderOf } from '../installed-services.ts';
+import { realStateOf } from '../installed-services.ts';
 import { type Account, asUser } from '../machine.ts';
 import { isOpenToApp, loadAsUser } from '../read-settings.ts';
 import type { StartFlags } from './choose-flags.ts';
@@ -54,7 +54,7 @@ export async function readConfigs(
 
 /** The targets of `current` and `previous`. The app can point those anywhere, also to a folder whose files root would trust. */
 function findLinkedReleases(name: string): readonly (string | null)[] {
-  const state = realOf(stateFolderOf(name)) ?? stateFolderOf(name);
+  const state = realStateOf(name);
   return ['current', 'previous']
     .map((link) => realOf(join(state, link)))
     .map((release) => (release !== null && isInside(release, state) ? release : null));

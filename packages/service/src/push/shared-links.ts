@@ -4,7 +4,7 @@ import { hasLinkAbove, isInside, sqliteEndings } from '../app-files.ts';
 import { Changes, realOf, statOf } from '../changes.ts';
 import { holdsCode, isSameFile, readSharedList } from '../shared-files.ts';
 import type { Handover } from './handover.ts';
-import { isLinkToShared, listFiles } from './release-record.ts';
+import { isLinkToShared, listFiles, siteOf } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 
 /** Until the release serves, it keeps here the pushed files that are to replace shared ones. */
@@ -30,12 +30,7 @@ export class SharedLinks {
 
   /** The release must have only the files of its commit. */
   constructor(release: string, repository: GitRepository, named: readonly string[] | null, handover: Handover) {
-    [this.#site, this.#release, this.#repository, this.#named] = [
-      dirname(dirname(release)),
-      release,
-      repository,
-      named,
-    ];
+    [this.#site, this.#release, this.#repository, this.#named] = [siteOf(release), release, repository, named];
     this.#handover = handover;
     this.#tracked = listFiles(release);
   }
