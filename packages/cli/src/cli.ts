@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { ownInstallation } from '@limpet/cli-base/app/installation';
 import { findSecondTest, openTestRunner } from '@limpet/cli-base/deploy-test/test-runner';
-import { parseArguments, withoutFlag } from '@limpet/cli-base/line/arguments';
+import { type Arguments, parseArguments, withoutFlag } from '@limpet/cli-base/line/arguments';
 import type { Command, ExitCode, Invocation } from '@limpet/cli-base/line/command';
 import { clientOptions, connect, knownFlags, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import { type CommandGroups, formatCommandHelp, formatHelp } from '@limpet/cli-base/line/help';
@@ -180,10 +180,9 @@ export function findFlagsTakenByNpm(
 }
 
 /** Parses `argv` and collects its problems, but does not validate option values. Throws LIMPET_USAGE for an unknown command. */
-export function readCommandLine([name = 'help', ...others]: readonly string[]): Pick<
-  Invocation,
-  'words' | 'flags' | 'rest' | 'problems'
-> & { readonly command: Command } {
+export function readCommandLine([name = 'help', ...others]: readonly string[]): Arguments & {
+  readonly command: Command;
+} {
   const command = findCommand(name);
   const { words, flags, rest, problems } = parseArguments(others, knownFlags(command));
   const [least, most] = command.words;

@@ -1,5 +1,4 @@
 export * from './affinity/affinity-request.ts';
-export { Memo, memoized } from './affinity/affinity-request.ts';
 export {
   type DetectedId,
   idsInHeaders,
@@ -19,7 +18,6 @@ export * from './base/collections.ts';
 export * from './base/failure-time.ts';
 export * from './base/ids.ts';
 export * from './base/siphash.ts';
-export { deriveKey, digest, hashText, putWord, wordAt } from './base/siphash.ts';
 export * from './base/unreachable.ts';
 export * from './base/user-text.ts';
 export * from './errors/errors.ts';
@@ -36,7 +34,6 @@ export * from './placement/placement-ring.ts';
 export * from './placement/rank.ts';
 export * from './placement/sealed-id.ts';
 export * from './placement/session-id.ts';
-export { decode, encode } from './placement/session-id.ts';
 export * from './placement/versions.ts';
 export * from './placement/view.ts';
 export * from './protocol/counters.ts';

@@ -9,11 +9,14 @@ import { askCluster, type Status, stopOrphans } from '@limpet/supervisor';
 import { waitUntil } from './closed-loop.ts';
 import { endpointVariable } from './endpoint.ts';
 
-export interface ClusterPlan {
+export interface AppPlan {
   readonly app: string;
   /** Further flags of `limpet start`. */
   readonly flags: readonly string[];
   readonly appArguments: readonly string[];
+}
+
+export interface ClusterPlan extends AppPlan {
   readonly endpoint: string;
 }
 

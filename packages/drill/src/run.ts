@@ -2,21 +2,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '@limpet/cli-base/terminal/units';
 import { LimpetError } from '@limpet/core';
 import { DrillClient } from './client.ts';
-import { DrillCluster } from './cluster.ts';
+import { type AppPlan, DrillCluster } from './cluster.ts';
 import { DrillCounters } from './counters.ts';
 import { randomEndpoint } from './endpoint.ts';
 import { type FaultKind, faultTable } from './fault-kinds.ts';
 import { countedMax, type FaultContext, type FaultRecord, injectFault } from './faults.ts';
-import { DrillLoad } from './load.ts';
+import { DrillLoad, type DrillLoadOptions } from './load.ts';
 import { NodeUptimes, Outages } from './outages.ts';
 import { Random } from './random.ts';
 import { SessionRegistry, type SessionTimeouts } from './session-registry.ts';
 
-export interface DrillPlan {
-  readonly app: string;
-  readonly appArguments: readonly string[];
-  /** Flags for `limpet start`. */
-  readonly flags: readonly string[];
+export interface DrillPlan extends AppPlan, DrillLoadOptions {
   readonly seed: number;
   /** Number of processes to kill, or null to run for `seconds`. */
   readonly kills: number | null;
@@ -24,10 +20,6 @@ export interface DrillPlan {
   readonly requests: number;
   /** Time limit of the drill. */
   readonly seconds: number;
-  readonly sessions: number;
-  readonly connections: number;
-  readonly rate: number;
-  readonly paths: readonly string[];
   /** These must match the cluster's flags. */
   readonly timeouts: SessionTimeouts;
   readonly faults: readonly FaultKind[];

@@ -4,7 +4,7 @@ import { flagOf, loadSettings, options } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, QueryResult } from '@limpet/supervisor';
 import type { Screen } from '../terminal/screen.ts';
-import type { FlagKind } from './arguments.ts';
+import type { Arguments, FlagKind } from './arguments.ts';
 
 /** A flag of one command, as opposed to an option of the cluster. */
 export interface CommandFlag {
@@ -17,11 +17,7 @@ export interface CommandFlag {
   readonly isHidden?: true;
 }
 
-export interface Invocation {
-  readonly words: readonly string[];
-  readonly flags: ReadonlyMap<string, readonly string[]>;
-  readonly rest: readonly string[];
-  readonly problems: readonly string[];
+export interface Invocation extends Arguments {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly folder: string;
   readonly screen: Screen;

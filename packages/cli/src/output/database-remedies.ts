@@ -16,9 +16,7 @@ export function withDatabaseRemedies(log: ClusterLog, service: string | undefine
       `SQLite cannot write the app's database. If that is in the app's folder, run as root: limpet service install --name ${service} --writable <its file>`,
     );
   return {
-    info: (message) => log.info(message),
-    fail: (error) => log.fail(error),
-    flush: () => log.flush(),
+    ...log,
     event(event) {
       log.event(event);
       if (event.kind !== 'output') return;

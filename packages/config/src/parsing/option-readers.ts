@@ -92,17 +92,17 @@ export const duration = (minMs: number, maxMs: number): DurationReader => ({
   },
 });
 
+/** Also accepts `off`, and what `zero` reads as 0. `meaning` is for the help text. */
+const orZero = <Reader extends OptionReader<number>>(some: Reader, zero: Reader, meaning: string): Reader => ({
+  ...some,
+  allowed: `0 for ${meaning}, or ${some.allowed}`,
+  read: (written, folder) =>
+    readSwitch(written) === false ? 0 : (zero.read(written, folder) ?? some.read(written, folder)),
+});
+
 /** Also accepts 0 or `off`. `zero` is their meaning in the help text. */
-export function durationOrNever(minMs: number, maxMs: number, zero = 'never'): DurationReader {
-  const some = duration(minMs, maxMs);
-  const never = duration(0, 0);
-  return {
-    ...some,
-    allowed: `0 for ${zero}, or ${some.allowed}`,
-    read: (written, folder) =>
-      readSwitch(written) === false ? 0 : (never.read(written, folder) ?? some.read(written, folder)),
-  };
-}
+export const durationOrNever = (minMs: number, maxMs: number, zero = 'never'): DurationReader =>
+  orZero(duration(minMs, maxMs), duration(0, 0), zero);
 
 /** A size in bytes. */
 export const size = (minBytes: number, maxBytes: number): OptionReader<number> => ({
@@ -118,16 +118,8 @@ export const size = (minBytes: number, maxBytes: number): OptionReader<number> =
 });
 
 /** A size, or 0 (or `off`) for any. */
-export function sizeOrAny(minBytes: number, maxBytes: number): OptionReader<number> {
-  const some = size(minBytes, maxBytes);
-  const any = size(0, 0);
-  return {
-    ...some,
-    allowed: `0 for no limit, or ${some.allowed}`,
-    read: (written, folder) =>
-      readSwitch(written) === false ? 0 : (any.read(written, folder) ?? some.read(written, folder)),
-  };
-}
+export const sizeOrAny = (minBytes: number, maxBytes: number): OptionReader<number> =>
+  orZero(size(minBytes, maxBytes), size(0, 0), 'no limit');
 
 const wordsForOn = ['true', 'yes', 'on', '1'];
 const wordsForOff = ['false', 'no', 'off', '0'];

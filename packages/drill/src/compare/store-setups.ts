@@ -1,16 +1,9 @@
 import { LimpetError, parseStore, type Store } from '@limpet/core';
 import { loadStores } from '@limpet/session';
-import { DrillCluster } from '../cluster.ts';
+import { type AppPlan, DrillCluster } from '../cluster.ts';
 import { randomEndpoint } from '../endpoint.ts';
 import { type AuxiliaryServer, missingProgram, startMemcached, startRedis } from './server.ts';
 import type { BenchmarkSetup, RunningProcess, RunningSetup } from './setup.ts';
-
-export interface AppPlan {
-  readonly app: string;
-  readonly appArguments: readonly string[];
-  /** Flags of `limpet start`, without the store. */
-  readonly flags: readonly string[];
-}
 
 /** The app under `limpet start --store …`, with the server that the store needs. */
 async function startWithStore(plan: AppPlan, store: string, server: AuxiliaryServer | null): Promise<RunningSetup> {
