@@ -82,14 +82,17 @@ export function listLinks(root: string): readonly string[] {
   return links;
 }
 
-function hasSource(folder: string): boolean {
+/** Whether a path below the folder passes the test. */
+function hasPath(folder: string, test: (path: string) => boolean): boolean {
   let isFound = false;
   walk(folder, (path) => {
-    isFound ||= sourcePattern.test(path);
+    isFound ||= test(path);
     return !isFound;
   });
   return isFound;
 }
+
+const hasSource = (folder: string): boolean => hasPath(folder, (path) => sourcePattern.test(path));
 
 /** Files from which tools such as make and docker run commands. */
 const recipePattern = /^(?:(?:gnu)?makefile|justfile|dockerfile|(?:docker-)?compose\.ya?ml|\.npmrc|\.envrc)$|\.sh$/i;
@@ -100,12 +103,7 @@ export function hasProgram(place: string): boolean {
     sourcePattern.test(file) ||
     recipePattern.test(basename(file)) ||
     (statOf(file)?.isFile() === true && readHead(file).startsWith('#!'));
-  let isFound = isProgram(place);
-  walk(place, (path) => {
-    isFound ||= isProgram(join(place, path));
-    return !isFound;
-  });
-  return isFound;
+  return isProgram(place) || hasPath(place, (path) => isProgram(join(place, path)));
 }
 
 /** Whether it is known that git does not track a file, or the files of a folder. */

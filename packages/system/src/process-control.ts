@@ -16,11 +16,9 @@ export function startTimeOf(pid: number): string | null {
 
 const psMsMax = 2_000;
 
-const exists = (pid: number): boolean => attempt(() => process.kill(pid, 0), false);
-
 /** Asks `ps`. The result is in milliseconds since the epoch, rounded down to a second. */
 function askStartTime(pid: number): string | null {
-  if (!exists(pid)) return null;
+  if (!sendSignal(pid, 0)) return null;
   const { stdout } = spawnSync('/bin/ps', ['-o', 'state=', '-o', 'lstart=', '-p', String(pid)], {
     // The user's language and time zone must not change the answer.
     env: { LC_ALL: 'C', TZ: 'UTC' },
@@ -77,11 +75,11 @@ export const isSupervised = (file: {
 
 /** Whether that very process still lives. Without a start time, any process with that pid counts, so do not signal it then. */
 export const isAlive = (pid: number, startTime: string | null): boolean =>
-  startTime === null ? exists(pid) : startTimeOf(pid) === startTime;
+  startTime === null ? sendSignal(pid, 0) : startTimeOf(pid) === startTime;
 
-/** Does nothing if the process has ended. */
-export const sendSignal = (pid: number, signal: NodeJS.Signals): void =>
-  void attempt(() => process.kill(pid, signal), false);
+/** Returns false if the process has ended, or is another user's. The signal 0 only asks that. */
+export const sendSignal = (pid: number, signal: NodeJS.Signals | 0): boolean =>
+  attempt(() => process.kill(pid, signal), false);
 
 /** The kernel's id of this boot of the machine, or null if it has none. Pids and start times are unique only within one boot. */
 export const bootId = (): string | null => readOrNull('/proc/sys/kernel/random/boot_id')?.trim() || null;

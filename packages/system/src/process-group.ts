@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { attempt, type ProcessUsage } from '@limpet/core';
+import type { ProcessUsage } from '@limpet/core';
 import { platform } from './platform.ts';
 import { readProcLink, readProcList } from './proc.ts';
+import { sendSignal } from './process-control.ts';
 import { currentScan, nextScan, type ProcessScan } from './process-scan.ts';
 import { readOrNull } from './resources.ts';
 
@@ -102,8 +103,8 @@ export class ProcessGroup {
     const id = this.#id === process.pid ? null : this.#id;
     // Read first, because a descendant is known by its living parent.
     const others = id !== null && this.#mark === undefined ? [] : this.#read().filter(({ group }) => group !== id);
-    if (id !== null) send(-id, signal);
-    for (const { pid } of others) send(pid, signal);
+    if (id !== null) sendSignal(-id, signal);
+    for (const { pid } of others) sendSignal(pid, signal);
   }
 
   /** Sends the signal once to each process, except to a runner, to `tee`, and to what a process starts after its own signal. */
@@ -137,7 +138,7 @@ export class ProcessGroup {
     const fresh = due.filter((member) => !this.#signalled.has(member.key) && !endsWithChild(member));
     if (this.#signal === null) return false;
     for (const { key } of fresh) this.#signalled.add(key);
-    for (const target of this.#findTargets(fresh, members)) send(target, this.#signal);
+    for (const target of this.#findTargets(fresh, members)) sendSignal(target, this.#signal);
     return fresh.length > 0;
   }
 
@@ -205,7 +206,7 @@ export class ProcessGroup {
   #read(scan: ProcessScan = currentScan(), skipped: ReadonlySet<number> = new Set()): readonly GroupMember[] {
     const id = this.#id;
     // This test is quick, but it counts zombies, which stay for ever in a container that has no init.
-    if (this.#mark === undefined && (id === null || !send(-id, 0))) return [];
+    if (this.#mark === undefined && (id === null || !sendSignal(-id, 0))) return [];
     if (!platform.hasProc) return id === null ? [] : membersByPs(scan, id);
     const { pids } = scan;
     const living = pids.flatMap((pid) => (skipped.has(pid) ? [] : (scan.processOf(pid) ?? [])));
@@ -232,9 +233,6 @@ export class ProcessGroup {
     }));
   }
 }
-
-const send = (target: number, signal: NodeJS.Signals | 0): boolean =>
-  attempt(() => process.kill(target, signal), false);
 
 const isWrapper = ({ commandLine }: GroupMember): boolean =>
   runnerPattern.test(commandLine) || shellPattern.test(commandLine);

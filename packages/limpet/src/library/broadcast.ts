@@ -45,8 +45,7 @@ class Broadcast {
 
   subscribe(channel: string, run: (message: unknown) => unknown): () => void {
     const subscription = { run };
-    const subscriptions = this.#channels.get(channel) ?? new Set();
-    this.#channels.set(channel, subscriptions.add(subscription));
+    const subscriptions = this.#channels.getOrInsert(channel, new Set()).add(subscription);
     return () => {
       subscriptions.delete(subscription);
       if (subscriptions.size === 0 && this.#channels.get(channel) === subscriptions) this.#channels.delete(channel);

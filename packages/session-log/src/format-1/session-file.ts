@@ -174,18 +174,11 @@ export async function readSessionFile(
   path: string,
   each: (id: string, read: () => unknown) => string | null,
 ): Promise<ReadOutcome> {
-  let file: FileHandle;
   try {
-    file = await open(path, 'r');
-  } catch (error) {
-    return { header: null, lost: 0, why: reasonOf(error) };
-  }
-  try {
+    await using file = await open(path, 'r');
     return await readRecords(new FileBytes(file), (await file.stat()).size, each);
   } catch (error) {
     return { header: null, lost: 0, why: reasonOf(error) };
-  } finally {
-    await file.close();
   }
 }
 

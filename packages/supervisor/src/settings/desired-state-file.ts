@@ -136,13 +136,12 @@ function readVersion(value: unknown): AppVersion | null {
   if (typeof name !== 'string' || !isVersionName(name) || !Array.isArray(nodes) || typeof share !== 'number')
     return null;
   if (!Number.isInteger(versionSlot) || Number(versionSlot) < 0 || Number(versionSlot) >= versionsMax) return null;
-  const ids = nodes.flatMap((node) => (typeof node === 'string' ? (parseNodeId(node) ?? []) : []));
   const bound = typeof errorsMax === 'number' ? errorsMax : null;
   return {
     name,
     versionSlot: Number(versionSlot),
     program: readProgram(program),
-    nodes: ids,
+    nodes: nodes.flatMap(nodeOf),
     share,
     errorsMax: bound,
     ...(isErrorsDefault === true && { isErrorsDefault }),

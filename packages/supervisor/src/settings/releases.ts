@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -81,17 +81,8 @@ const digests = new WeakMap<object, string>();
 
 /** Of the version's file, by which machines recognise a version that they have named differently. Empty if it cannot be read. */
 export function digestOf(app: AppOptions, version: AppVersion): string {
-  const program = version.program ?? app;
-  try {
-    if (!digests.has(program))
-      digests.set(
-        program,
-        createHash('sha256')
-          .update(readFileSync(fileOf(app, version)))
-          .digest('base64url'),
-      );
-  } catch {}
-  return digests.get(program) ?? '';
+  const digest = (): string => hash('sha256', readFileSync(fileOf(app, version)), 'base64url');
+  return attempt(() => digests.getOrInsertComputed(version.program ?? app, digest), '');
 }
 
 /** The release that the version's link points to now; undefined without a link. Throws LIMPET_BAD_COMMAND if the app is not there. */
