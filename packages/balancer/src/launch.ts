@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
-import { assertStarter, attempt, type FromSupervisor, type ToSupervisor } from '@limpet/core';
+import { assertStarter, attempt, type FromSupervisor, messageOf, type ToSupervisor } from '@limpet/core';
 import { listenFd, planDescriptors, redirectFd, restoreNonBlocking, type SocketHandle } from '@limpet/system';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
@@ -38,7 +38,7 @@ export function spawnSibling(
   report: (message: ToSupervisor) => void,
 ): void {
   const failed = (error: unknown): void => {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     report({ kind: 'spawned', sequence, pid: null, why });
   };
   let log: number | null = null;

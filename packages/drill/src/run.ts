@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '@limpet/cli-base/terminal/units';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, messageOf } from '@limpet/core';
 import { DrillClient } from './client.ts';
 import { type AppPlan, DrillCluster } from './cluster.ts';
 import { DrillCounters } from './counters.ts';

@@ -14,8 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { messageOf } from '@limpet/cli-base/terminal/units';
-import { attempt } from '@limpet/core';
+import { attempt, messageOf } from '@limpet/core';
 import { keepUser, runProgram } from './machine.ts';
 
 /** Describes the path itself, also if it is a link. Undefined if nothing is there. */

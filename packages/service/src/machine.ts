@@ -1,8 +1,7 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
-import { messageOf } from '@limpet/cli-base/terminal/units';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, messageOf } from '@limpet/core';
 
 export interface Account {
   readonly uid: number;

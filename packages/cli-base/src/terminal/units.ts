@@ -29,8 +29,6 @@ export function formatBytes(bytes: number): string {
   return power === 0 ? `${bytes} bytes` : `${(bytes / 1024 ** power).toFixed(1)} ${'KMG'[power - 1]}iB`;
 }
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
-
 /** Rounded up to ten seconds, and near the end to one, so that a progress line seldom changes. */
 export function formatTimeLeft(leftMs: number): string {
   const stepMs = leftMs > 10_000 ? 10_000 : 1_000;

@@ -3,9 +3,9 @@ import { readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, extname, join, relative } from 'node:path';
 import { findPackageFolder } from '@limpet/cli-base/app/app-file';
-import { count, messageOf } from '@limpet/cli-base/terminal/units';
+import { count } from '@limpet/cli-base/terminal/units';
 import type { Settings } from '@limpet/config';
-import { attempt, type LoadedFile, loadedFilesName } from '@limpet/core';
+import { attempt, type LoadedFile, loadedFilesName, messageOf } from '@limpet/core';
 import type { Cluster } from '@limpet/supervisor';
 import { FileWatch, isSettings, readLoadedFiles } from './file-watch.ts';
 

@@ -1,9 +1,8 @@
 import { closeSync, openSync } from 'node:fs';
 import type { ExitCode } from '@limpet/cli-base/line/command';
 import type { Screen } from '@limpet/cli-base/terminal/screen';
-import { messageOf } from '@limpet/cli-base/terminal/units';
 import type { Config } from '@limpet/config';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, messageOf } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { attempt, LimpetError } from '@limpet/core';
+import { attempt, LimpetError, messageOf } from '@limpet/core';
 import { describeUntrusted, findUntrusted } from '@limpet/system';
 import { findLine, show } from '../parsing/fields.ts';
 import { parseJson } from '../parsing/json-text.ts';
@@ -121,7 +121,7 @@ async function load(path: string, loader: ConfigLoader): Promise<ParsedConfig> {
   } catch (error) {
     // The parsers recurse, so the stack ends them before their result can be checked.
     if (error instanceof RangeError && kind !== '.mjs') throw refuse(path, `a value ${tooDeep}`, error);
-    throw refuse(path, error instanceof Error ? error.message : String(error), error);
+    throw refuse(path, messageOf(error), error);
   }
   throw refuse(path, 'its name must end in .yaml, .json or .mjs');
 }

@@ -1,3 +1,4 @@
+import { messageOf } from '@limpet/core';
 import { poolPresetNames, poolPresets } from '../options/presets.ts';
 import {
   type Fallback,
@@ -73,7 +74,7 @@ function readPools(written: unknown, folder: string): FieldsResult<readonly Pool
   try {
     if (typeof written === 'string') named = parseJson(written).value;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     return refusal(` is ${show(written)}: expected ${allowed}; ${why}`);
   }
   if (!isRecord(named)) return refusal(` is ${show(written)}: expected ${allowed}`);

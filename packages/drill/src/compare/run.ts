@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '@limpet/cli-base/terminal/units';
+import { messageOf } from '@limpet/core';
 import { type BenchmarkSetup, type ProcessRole, type RunningSetup, roles } from './setup.ts';
 import { readUsage, type UsageByRole } from './usage.ts';
 import type { PhaseCounters } from './users.ts';

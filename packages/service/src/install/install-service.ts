@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { messageOf } from '@limpet/cli-base/terminal/units';
+import { messageOf } from '@limpet/core';
 import { giveTo } from '../access.ts';
 import { allowPushes, lacksHome, prepareAccount } from '../account.ts';
 import { Changes, readPresent } from '../changes.ts';

@@ -1,9 +1,8 @@
 /** The variables with which systemd starts a service, also those of `systemctl edit`. systemd.exec(5) has the rules. */
 
 import { readFileSync, statSync } from 'node:fs';
-import { messageOf } from '@limpet/cli-base/terminal/units';
 import { findUntrusted } from '@limpet/config';
-import { attempt } from '@limpet/core';
+import { attempt, messageOf } from '@limpet/core';
 import type { Service } from '../installed-services.ts';
 import { type Account, runProgram, serviceError, variablesOf } from '../machine.ts';
 

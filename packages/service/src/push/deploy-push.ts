@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '@limpet/cli-base/terminal/units';
+import { messageOf } from '@limpet/core';
 import { realOf, statOf } from '../changes.ts';
 import { findDatabaseOrUploads } from '../file-kinds.ts';
 import { findNamedPaths } from '../own-files.ts';

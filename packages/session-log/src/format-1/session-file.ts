@@ -2,6 +2,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { serialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import {
+  messageOf,
   type RequestLogEntry,
   type SessionRecord,
   type StoredResponse,
@@ -178,7 +179,7 @@ export async function readSessionFile(
     await using file = await open(path, 'r');
     return await readRecords(new FileBytes(file), (await file.stat()).size, each);
   } catch (error) {
-    return { header: null, lost: 0, why: reasonOf(error) };
+    return { header: null, lost: 0, why: messageOf(error) };
   }
 }
 
@@ -213,7 +214,7 @@ function tryEach(body: Buffer, each: (id: string, read: () => unknown) => string
   try {
     return each(body.toString('latin1', 0, idBytes), () => deserialize(body.subarray(idBytes)));
   } catch (error) {
-    return reasonOf(error);
+    return messageOf(error);
   }
 }
 
@@ -242,5 +243,3 @@ class FileBytes {
     return this.#buffer.subarray(this.#at - count, this.#at);
   }
 }
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,6 +1,6 @@
 import { types } from 'node:util';
 import { DefaultDeserializer, DefaultSerializer } from 'node:v8';
-import { LimpetError, labelPortable, PlainSerializer } from '@limpet/core';
+import { LimpetError, labelPortable, messageOf, PlainSerializer } from '@limpet/core';
 
 /** The largest payload of a frame. It bounds the memory that a corrupt length can make a reader allocate. */
 export const frameBytesMax = 16 * 1024 * 1024;
@@ -106,7 +106,7 @@ export class FrameReader {
     try {
       message = deserialize(bytes.subarray(from, to));
     } catch (error) {
-      const what = error instanceof Error ? error.message : String(error);
+      const what = messageOf(error);
       this.#broken = new LimpetError('LIMPET_FRAME_BROKEN', { what }, error);
       return;
     }
