@@ -154,7 +154,7 @@ describe('output', () => {
       detached: true,
       stdio: ['ignore', file.lend(), file.lend()],
     });
-    onTestFinished(() => sendSignal(-(writer.pid ?? Number.NaN), 'SIGKILL'));
+    onTestFinished(() => void sendSignal(-(writer.pid ?? Number.NaN), 'SIGKILL'));
     const beginsWith = (name: string): boolean => readFileSync(path, 'utf8').includes(`${name} 0\n`);
     await expect.poll(() => beginsWith('child') && beginsWith('parent') && statSync(path).size > 65_536).toBe(true);
     file.readNew(1);
