@@ -45,6 +45,34 @@ test('ignores both records of a write that is torn in the second', () => {
   expect(readerOf(folder).log.size).toBe(0);
 });
 
+test('cuts a torn write off its segment before it starts the next, if the first cut has failed', () => {
+  const [folder, id] = [logFolder(), nextId()];
+  let isBroken = false;
+  const failure = Object.assign(new Error('EIO'), { code: 'EIO' });
+  const files: LogFiles = {
+    ...nodeFiles,
+    writeSync(file, bytes, from, length, at) {
+      if (isBroken && from > 0) throw failure;
+      return nodeFiles.writeSync(file, bytes, from, isBroken ? length - 1 : length, at);
+    },
+    ftruncateSync(...given) {
+      if (isBroken) throw failure;
+      nodeFiles.ftruncateSync(...given);
+    },
+  };
+  const writer = new TestLogOwner(folder, 'n1.1', 2_000, { files });
+  writer.set(id, { n: '1' });
+  const { size } = statSync(firstSegment(folder));
+  isBroken = true;
+  expect(writer.set(id, { n: '2' })).toBe(false);
+  expect(statSync(firstSegment(folder)).size).toBeGreaterThan(size);
+  isBroken = false;
+  expect(writer.set(id, { large: 'x'.repeat(2_000) })).toBe(true);
+  expect(writer.log.find(id)?.segment).toBeGreaterThan(1);
+  const reader = readerOf(folder);
+  expect([reader.get(id)?.n, reader.log.damaged, statSync(firstSegment(folder)).size]).toEqual(['1', 0, size]);
+});
+
 test('serves the last readable version when a power cut takes the end of one segment and leaves the next', () => {
   const [folder, id] = [logFolder(), nextId()];
   const writer = new TestLogOwner(folder, 'n1.1', 600);

@@ -120,6 +120,8 @@ export class LogWriter {
 
   /** Starts the next segment. Once its head is complete, readers treat the previous one as final. */
   roll(): boolean {
+    // The last chance to cut a failed write off this segment. If that fails too, readers skip its bytes and count them as damage.
+    this.#attempt(() => this.#cutTorn());
     return this.#attempt(() => {
       const number = (this.#current?.number ?? 0) + 1;
       const { head, sync } = makeSegmentHead();
