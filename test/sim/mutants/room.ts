@@ -69,7 +69,7 @@ export const roomMutants: readonly Mutant[] = [
   {
     name: 'a first return is not logged',
     rule: 'eviction',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/session-uses.js',
     find: "log.write([{ kind: 'touches', sessions: [[id, touchedAt]] }], 'reserve');",
     replace: ';',
     why: 'The next primary takes a user for a crawler, and signs her out.',

@@ -61,7 +61,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'reads are not logged',
     rule: 'end',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/session-writer.js',
     find: "log.write([{ kind: 'touches', sessions: uses }])",
     replace: 'true',
     why: 'The next primary ends a session that is in use.',
@@ -69,7 +69,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'idle sessions do not end',
     rule: 'end',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/session-writer.js',
     find: 'isIdle || at > record.expiresAt',
     replace: 'at > record.expiresAt',
     why: 'A session outlives its idle limit.',
@@ -77,7 +77,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a session ends before its idle limit',
     rule: 'end',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/session-writer.js',
     find: '(record.lifeMs ?? idleMs) + graceMs',
     replace: 'idleMs / 20',
     why: 'A user who pauses is signed out.',
@@ -85,7 +85,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the absolute limit is ignored',
     rule: 'end',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/session-writer.js',
     find: 'isIdle || at > record.expiresAt',
     replace: 'isIdle',
     why: 'A session in use lives for ever.',

@@ -25,15 +25,20 @@ import {
   urgentTurnMs,
 } from './background-limits.ts';
 import type { EndAll } from './end-all.ts';
+import type { LogEngineOptions } from './engine-options.ts';
 import type { Eviction } from './eviction.ts';
 import type { HandedOverSessions, NoteExchange } from './handovers.ts';
 import type { Housekeeping } from './housekeeping.ts';
 import type { LogWaiters } from './log-waiters.ts';
-import type { LogEngineOptions, PrimarySessions } from './primary-sessions.ts';
+import type { PrimarySessions } from './primary-sessions.ts';
+import type { SessionUpkeep } from './session-upkeep.ts';
+import type { SessionUses } from './session-uses.ts';
 
 export interface BackgroundParts {
   readonly ownership: Ownership;
   readonly sessions: PrimarySessions;
+  readonly uses: SessionUses;
+  readonly upkeep: SessionUpkeep;
   readonly handedOver: HandedOverSessions;
   readonly housekeeping: Housekeeping;
   readonly notes: NoteExchange;
@@ -94,8 +99,8 @@ export class Background {
 
   /** Compacts for a commit that would otherwise be refused, so only the amount is limited, and it waits for the disk. */
   compactNow(hasRoom: () => boolean): void {
-    const { sessions, handedOver } = this.#parts;
-    const [{ log }, source] = [this.#options, sessions.rewriteSource];
+    const { upkeep, handedOver } = this.#parts;
+    const [{ log }, source] = [this.#options, upkeep.rewriteSource];
     try {
       if (!handedOver.isFresh)
         this.#urgently(
@@ -255,10 +260,14 @@ export class Background {
 
   /** True when there is a backlog. */
   #maintain(isAtEnd: boolean): boolean {
-    const { ownership, sessions, housekeeping, eviction } = this.#parts;
+    const { ownership, sessions, uses, housekeeping, eviction } = this.#parts;
     const { view } = ownership;
     if (view === null || !ownership.isMember) return false;
-    const isSweeping = [sessions.tick(), this.#options.log.maintenance.forgetVoid(compactBytes)].includes(true);
+    const isSweeping = [
+      sessions.shrinkCache(),
+      uses.tick(),
+      this.#options.log.maintenance.forgetVoid(compactBytes),
+    ].includes(true);
     if (this.#isShort) this.#options.log.room.measure();
     this.#isShort = isShortOfRoom(this.#options.log.room.usage);
     // An index that is behind the logs may lack the last use of a session.
@@ -297,10 +306,9 @@ export class Background {
   /** True when there is more to compact. */
   #compact(): boolean {
     const { log, now } = this.#options;
-    const [source, untilMs] = [this.#parts.sessions.rewriteSource, now() + compactTurnMs];
+    const [source, untilMs] = [this.#parts.upkeep.rewriteSource, now() + compactTurnMs];
     // Sending a note counts as use. Compaction drops notes, and the other workers may take a second to find the segment with one.
-    const isIdle =
-      now() - Math.max(log.own.changedAt, this.#parts.sessions.usedAtMs, this.#waitingSinceMs) > idleAfterMs;
+    const isIdle = now() - Math.max(log.own.changedAt, this.#parts.uses.usedAtMs, this.#waitingSinceMs) > idleAfterMs;
     const compact = (bytes: number) => log.maintenance.compact(bytes, source, isIdle);
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);

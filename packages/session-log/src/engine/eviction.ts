@@ -3,7 +3,7 @@ import { keyOfId } from '../files/entries.ts';
 import { type EvictionClass, evictionClasses, evictionClassOf } from '../files/record-head.ts';
 import type { EvictionCandidate } from '../files/session-index.ts';
 import type { SessionLog } from '../files/session-log.ts';
-import type { PrimarySessions } from './primary-sessions.ts';
+import type { SessionUpkeep } from './session-upkeep.ts';
 
 /** One commit ends at most this many sessions, which takes a few milliseconds. */
 const evictionsMax = 256;
@@ -29,7 +29,7 @@ const unknownQueue = (): EvictionQueue => ({ sessions: [], isAll: false });
  */
 export class Eviction {
   readonly #log: SessionLog;
-  readonly #sessions: PrimarySessions;
+  readonly #upkeep: SessionUpkeep;
   readonly #queues: Record<EvictionClass, EvictionQueue> = {
     unreturned: unknownQueue(),
     returned: unknownQueue(),
@@ -37,9 +37,9 @@ export class Eviction {
   /** The sessions that this worker has evicted. */
   count = 0;
 
-  constructor(log: SessionLog, sessions: PrimarySessions) {
+  constructor(log: SessionLog, upkeep: SessionUpkeep) {
     this.#log = log;
-    this.#sessions = sessions;
+    this.#upkeep = upkeep;
   }
 
   /** A session has been created. */
@@ -123,7 +123,7 @@ export class Eviction {
       const entry = this.#log.findByKey(candidate.key);
       if (entry === null || evictionClassOf(entry) !== evictionClass || !this.#log.isOwn(entry)) continue;
       if (entry.hasReturned && entry.touchedAt !== candidate.touchedAt) continue;
-      if (this.#sessions.evict(candidate.key, entry)) this.count += 1;
+      if (this.#upkeep.evict(candidate.key, entry)) this.count += 1;
       else if (!entry.hasReturned) running.push(candidate);
     }
     const isExhausted = queue.isAll && queue.sessions.length === 0;

@@ -17,13 +17,13 @@ import { type IndexEntry, surplusOf } from '../files/index-rows.ts';
 import type { SessionLog } from '../files/session-log.ts';
 import { decideExpiry, type Expiry, keptUntil } from '../rules/expiry.ts';
 import { lookupsPerTurn, lookupsPerTurnMin, sweepTurnMs } from './background-limits.ts';
-import type { PrimarySessions } from './primary-sessions.ts';
+import type { SessionUpkeep } from './session-upkeep.ts';
 
 export interface HousekeepingOptions extends Lifetimes {
   readonly self: NodeId;
   readonly rank: Rank;
   readonly log: SessionLog;
-  readonly sessions: PrimarySessions;
+  readonly upkeep: SessionUpkeep;
   readonly now: () => number;
   /** Whether the writer of this log has ended. */
   readonly hasEnded: (log: string) => boolean;
@@ -263,13 +263,13 @@ export class Housekeeping {
   }
 
   #checkOwn(round: EntryCounts, key: Uint8Array, found: IndexEntry): number {
-    const { log, sessions } = this.#options;
+    const { log, upkeep } = this.#options;
     const expiry = this.#ownExpiryOf(found);
     const isToTakeOver = round.takesOver && !log.isOwn(found) && this.#hasRoomFor(found);
     const isToRest = expiry === 'keep' && log.isOwn(found) && this.#isAtRest(found) && this.#isWorthRewriting(found);
     const isDue = expiry !== 'keep' || isToTakeOver || isToRest;
-    if (isToRest) log.maintenance.rewrite(key, sessions.rewriteSource, 'change');
-    else if (isDue) sessions.maintain(key, expiry, 'background');
+    if (isToRest) log.maintenance.rewrite(key, upkeep.rewriteSource, 'change');
+    else if (isDue) upkeep.maintain(key, expiry, 'background');
     if (isToTakeOver) this.#toTakeOver = Math.max(0, this.#toTakeOver - 1);
     const entry = isDue ? log.findByKey(key) : found;
     if (entry?.isDeleted === false) round.primary += 1;
@@ -292,14 +292,14 @@ export class Housekeeping {
 
   /** For a session in a segment that is to be freed. Returns false if it is this worker's, and cannot be copied now. */
   takeOver(view: View, key: Uint8Array): boolean {
-    const { log, self, rank, sessions, now } = this.#options;
+    const { log, self, rank, upkeep, now } = this.#options;
     const found = log.findByKey(key);
     if (found === null) return true;
     if (assign(rank, view, placementOfKey(key)).primary !== self) {
       if (this.#expiryOf(found, now() - endedMarginMs) === 'forget') log.forget(key);
       return true;
     }
-    sessions.maintain(key, this.#ownExpiryOf(found), 'reserve');
+    upkeep.maintain(key, this.#ownExpiryOf(found), 'reserve');
     const entry = log.findByKey(key);
     return entry === null || log.isOwn(entry);
   }

@@ -5,11 +5,16 @@ import { turnMs } from './background-limits.ts';
 /** A session in use: one object for all requests on it. */
 export interface LiveSession {
   readonly record: WorkingRecord;
+  /** The requests that have it open. */
   readonly running: RequestId[];
   /** The view in which it was last checked that no other worker has changed it. */
   seen: View | null;
-  /** Whether its newest record is in this worker's log. */
-  isInOwnLog: boolean;
+  /**
+   * This worker's log has no record on which a change or a use could build, so the whole session is written first. That is so if its newest
+   * record is in another worker's log, if it has ended in memory only, or if other workers may have forgotten it.
+   */
+  needsWholeWrite: boolean;
+  /** The versions that this worker has made from the changes that a former primary has forwarded. */
   taken: ForwardedVersions | null;
   /** The last use that the log has. */
   loggedUseAt: number;

@@ -1,7 +1,8 @@
 import { assign, type NodeId, type SessionId, type WorkingRecord } from '@limpet/core';
 import type { Ownership } from '../rules/ownership.ts';
+import type { LogEngineOptions } from './engine-options.ts';
 import { placementOfKey } from './housekeeping.ts';
-import type { LogEngineOptions, PrimarySessions } from './primary-sessions.ts';
+import type { PrimarySessions } from './primary-sessions.ts';
 
 /** The sessions whose primary this node is, for commands that visit through them. */
 export interface SessionSource {
