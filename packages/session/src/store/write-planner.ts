@@ -3,8 +3,8 @@ import type { Verdict } from '../engine/engine.ts';
 import { warnOnce } from '../engine/request-errors.ts';
 import { advanceBase, type Base, baseOf, setBase } from './base.ts';
 import { type WantedExpiry, wantExpiry } from './expiry.ts';
+import type { ObjectSharing } from './object-sharing.ts';
 import { isAppCopy, isOfFastify, requestIn } from './session-objects.ts';
-import type { SharedValues } from './shared-values.ts';
 import type { OwnSession, StoreWrite } from './store-commits.ts';
 import type { RequestStore, StoreRequest } from './store-request.ts';
 import { generationAttribute, isAppData, type StoredSession, storeCells } from './stored-session.ts';
@@ -17,15 +17,19 @@ const none: readonly never[] = [];
 /**
  * Turns the app's session objects into writes, by comparing each with its `Base`. A _cell_ is one attribute with its encoded bytes, and
  * the base has the cells from which the object was made. `own` is the session if it is the request's own.
+ *
+ * A plan is made once and must then run, because planning moves the object's base on to the planned values. So a second `set` builds on the
+ * first while that is under way. If the write fails, its `settle` moves the base back.
  */
 export class WritePlanner {
   readonly #store: RequestStore;
-  readonly #shared: SharedValues | null;
+  readonly #sharing: ObjectSharing | null;
+  /** The ids of `expectNew`, oldest first. */
   readonly #unsaved = new Set<SessionId>();
 
-  constructor(store: RequestStore, shared: SharedValues | null) {
+  constructor(store: RequestStore, sharing: ObjectSharing | null) {
     this.#store = store;
-    this.#shared = shared;
+    this.#sharing = sharing;
   }
 
   /** The id was generated outside a request, so its first `set` creates a new session. */
@@ -38,15 +42,19 @@ export class WritePlanner {
   planSet(request: StoreRequest | null, session: StoredSession, base: Base): StoreWrite {
     // As in a memory store, the later of two objects that one request sets stays whole.
     const followsOtherObject = request?.overwrittenId === base.id;
-    if (this.#noteOtherObject(request, base.id, session) && request !== null) request.overwrittenId = base.id;
-    return this.#prepare(request, session, base, followsOtherObject);
+    if (request !== null && bypassesMiddleware(request, base.id, session)) {
+      forgetMiddlewareCookie(request);
+      if (baseOf(request.owner?.session) !== undefined) request.overwrittenId = base.id;
+    }
+    return this.#advance(request, session, base, followsOtherObject);
   }
 
   /** Like `planSet`, but null unless one of the app's values has changed. */
   planValues(request: StoreRequest | null, session: unknown, base: Base): StoreWrite | null {
     const { cells, cookie } = base;
-    const write = this.#prepare(request, session as StoredSession, base, false);
+    const write = this.#advance(request, session as StoredSession, base, false);
     if (write.remove.length > 0 || [...write.set.keys()].some(isAppData)) return write;
+    // This plan never runs, so it is never settled. The middleware's own `set` must still find a new cookie or generation.
     base.cells = cells;
     base.cookie = cookie;
     return null;
@@ -56,7 +64,7 @@ export class WritePlanner {
     const base = baseOf(session);
     const own = request?.ownOf(id) ?? null;
     const expiry = this.expiryOf(session, sid, own !== null && base?.id === id ? base.cookie : null, own);
-    this.#noteOtherObject(request, id, session);
+    if (request !== null && bypassesMiddleware(request, id, session)) forgetMiddlewareCookie(request);
     return {
       kind: 'touch',
       id,
@@ -77,7 +85,7 @@ export class WritePlanner {
 
   /**
    * What a session object is compared with to find its changes. That is one of three: the base that the object is known to have, the
-   * request's last read, or an empty base, with which the object replaces the session.
+   * request's last read, or an empty base, with which the object replaces the session. A middleware's object keeps the result as its base.
    */
   baseFor(request: StoreRequest | null, id: SessionId, sid: string, session: unknown): Base {
     const known = baseOf(session);
@@ -102,38 +110,32 @@ export class WritePlanner {
     const { lastRead } = request;
     if (lastRead === null || !this.#mayBuildOn(lastRead, request, id)) return null;
     // A store that shares its objects saves the middleware's by itself. If a copy moved that one's base, this would undo the copy's write.
-    return this.#shared !== null && isAppCopy(session) ? { ...lastRead } : lastRead;
+    return this.#sharing !== null && isAppCopy(session) ? { ...lastRead } : lastRead;
   }
 
   /** Finds what a `set` has to store, and moves the base on to that. `isWhole`: it also stores the attributes that have not changed. */
-  #prepare(request: StoreRequest | null, session: StoredSession, base: Base, isWhole: boolean): StoreWrite {
+  #advance(request: StoreRequest | null, session: StoredSession, base: Base, isWhole: boolean): StoreWrite {
     const { id, sid } = base;
     const own = request?.ownOf(id) ?? null;
     const kind = base.cells === null ? 'replace' : isWhole ? 'overwrite' : 'merge';
+    // The write is meant for the generation that the object was read from, so this comes before the base moves.
     const generation = (base.cells?.get(generationAttribute)?.value as { generation?: unknown } | null)?.generation;
     const cells = storeCells(session, this.#store.rules.values, base.cells);
     const expiry = this.expiryOf(session, sid, kind === 'merge' ? base.cookie : 'unread', own);
-    const { changed, removed: remove, isInPlace, undo } = advanceBase(base, cells, expiry.cookie);
-    const stored = kind === 'merge' ? changed : cells;
+    const differences = advanceBase(base, cells, expiry.cookie);
+    const stored = kind === 'merge' ? differences.changed : cells;
     const set = new Map<string, Encoded>();
     for (const [name, { bytes }] of stored) set.set(name, bytes);
-    if (kind !== 'merge') {
-      this.#shared?.drop(id);
-      base.shared = this.#shared?.of(id, sid);
-    }
-    // A change in place may be that of any request that has the object. Such a request must not run again, and fails with this one.
-    const others = isInPlace ? [...(base.shared?.running ?? [])].filter((other) => other !== request) : [];
-    const carries = others.map(({ context }) => ({ request: context.request, keyed: context.keyed }));
-    const isNew = kind === 'replace' && (request?.isUnsaved(id) || this.#unsaved.delete(id));
+
+    if (kind !== 'merge') this.#sharing?.restart(base);
+    const sharedWrite = this.#sharing?.beginWrite(request, base, stored, differences);
     const settle = (verdict: Verdict): void => {
-      if (verdict.kind === 'safe') {
-        if (stored.size + remove.length > 0) this.#shared?.saved(id, sid, stored, remove);
-        return;
-      }
-      undo();
-      if (isInPlace) this.#shared?.drop(id);
-      for (const other of others) other.failed(id, verdict, false);
+      if (verdict.kind !== 'safe') differences.undo();
+      sharedWrite?.settle(verdict);
     };
+
+    // An id is new for one write only, so `delete` both tests and uses it up.
+    const isNew = kind === 'replace' && (request?.isUnsaved(id) || this.#unsaved.delete(id));
     const isByCreator = request?.hasGenerated(id) === true;
     const isProvisional = isByCreator && request.isFirstVisit;
     return {
@@ -145,21 +147,13 @@ export class WritePlanner {
       isByCreator,
       isProvisional,
       set,
-      remove,
+      remove: differences.removed,
       expiry,
-      carries,
+      carries: sharedWrite?.carries ?? none,
       settle,
       generation,
       skipped: undefined,
     };
-  }
-
-  /** Whether the request changes its own session through another object than the middleware's. That then has to write its cookie again. */
-  #noteOtherObject(request: StoreRequest | null, id: SessionId, session: unknown): boolean {
-    const own = request?.current?.id === id ? request.owner?.session : session;
-    const base = own === session ? undefined : request?.keepBase();
-    if (base !== undefined) base.cookie = null;
-    return base !== undefined;
   }
 
   expiryOf(session: StoredSession, sid: string, read: WantedExpiry['read'], own: OwnSession | null): WantedExpiry {
@@ -171,6 +165,16 @@ export class WritePlanner {
       Date.now(),
     );
   }
+}
+
+/** Whether the request writes its own session through another object than the middleware's. */
+const bypassesMiddleware = (request: StoreRequest, id: SessionId, session: unknown): boolean =>
+  request.current?.id === id && request.owner?.session !== session;
+
+/** Another object overwrites the stored cookie, so the middleware's next write has to store its own again. */
+function forgetMiddlewareCookie(request: StoreRequest): void {
+  const base = request.keepBase();
+  if (base !== undefined) base.cookie = null;
 }
 
 const unmerged =
