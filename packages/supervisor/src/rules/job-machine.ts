@@ -77,13 +77,17 @@ export class JobMachine {
   #effects: JobEffect[] = [];
   #isOpen = false;
   #lines: readonly string[] | null = null;
+  /** Names the code that jobs should run, as `JobRun.code` does. Null while there is none. */
   #code: string | null = null;
   /** The code that a node has been ready with. */
   #servedCode: string | null = null;
   /** The version in which jobs may start now, or null. */
   #version: AppVersion | null = null;
-  /** When the pause after a job's last end is over, on the monotonic clock. Never, from its start until its next end. */
+  /** When the pause after a job's last end is over, on the monotonic clock. */
   readonly #pauses = new WeakMap<JobRecord, number>();
+  /** The jobs between their effect `start` and their event `gone`. Such a job has no `run` until `started`. */
+  readonly #launched = new WeakSet<JobRecord>();
+  /** The jobs that `limpet restart` has asked to start. */
   readonly #wanted = new WeakSet<JobRecord>();
   /** The results of `findNextRun`, which is too slow for each tick. */
   readonly #knownRuns = new Map<string, number>();
@@ -221,6 +225,7 @@ export class JobMachine {
 
   #onGone(job: JobRecord): void {
     const exit = job.run?.exit ?? this.#exitOf(job, 'not started');
+    this.#launched.delete(job);
     this.#pauses.set(job, this.#now.monotonicMs + recordEnd(job, exit));
     this.#effects.push({
       kind: job.lastEnd?.hasFailed ? 'warn' : 'report',
@@ -268,18 +273,18 @@ export class JobMachine {
 
   #advance(): void {
     this.#followLines();
-    this.#followCode();
+    this.#concludeRestart();
+    this.#chooseVersion();
     const { nowMs, monotonicMs } = this.#now;
     const version = this.#version;
     for (const job of this.#stored.jobs) {
-      const pauseEndsAtMs = this.#pauses.get(job) ?? 0;
       const step = decideJob(job, {
         nowMs,
         code: this.#code,
         mayStart: version !== null,
-        isBusy: job.run !== null || pauseEndsAtMs === Number.POSITIVE_INFINITY || this.#findAwaited(job) !== undefined,
+        isBusy: job.run !== null || this.#launched.has(job) || this.#findAwaited(job) !== undefined,
         dueAtMs: this.#dueAtOf(job),
-        isPausing: monotonicMs < pauseEndsAtMs,
+        isPausing: monotonicMs < (this.#pauses.get(job) ?? 0),
         isWanted: this.#wanted.has(job),
       });
       if (step.kind === 'stop') this.#end(job);
@@ -290,7 +295,8 @@ export class JobMachine {
       } else if (step.kind === 'start' && version !== null) {
         job.passedMs = Math.max(job.passedMs, nowMs);
         this.#wanted.delete(job);
-        this.#pauses.set(job, Number.POSITIVE_INFINITY);
+        this.#pauses.delete(job);
+        this.#launched.add(job);
         this.#effects.push({ kind: 'start', job, version });
       }
     }
@@ -315,25 +321,37 @@ export class JobMachine {
     if (this.#now.isOfReleases) stored.absentDrained = keepDrains(before, stored.jobs, stored.absentDrained ?? []);
   }
 
-  #followCode(): void {
-    const { desired, workers, lastRecall, abandonedRestart } = this.#state;
-    const { restarts, rollout } = desired.now;
+  /** A restart of all nodes that has succeeded makes the code a new one, so the jobs restart too. */
+  #concludeRestart(): void {
+    const { desired, abandonedRestart } = this.#state;
     const stored = this.#stored;
-    if (stored.isRestarting && desired.dueRestarts.length === 0) {
-      stored.isRestarting = false;
-      if (abandonedRestart === null) stored.restarts += 1;
-      this.#store();
-    }
+    if (!stored.isRestarting || desired.dueRestarts.length > 0) return;
+    stored.isRestarting = false;
+    if (abandonedRestart === null) stored.restarts += 1;
+    this.#store();
+  }
+
+  /** Finds the code that jobs should run. They may start with it once a node has been ready with it, and no other code is on trial. */
+  #chooseVersion(): void {
+    const { desired, workers, lastRecall } = this.#state;
     const version = findJobVersion(desired.now, lastRecall?.version);
-    const folder = version && findJobFolder(desired.now, version);
-    this.#code = version && JSON.stringify([version.name, version.versionSlot, folder, stored.restarts]);
-    if (version === null) this.#servedCode = null;
-    else if (workers.some(({ slot, readyAt }) => readyAt !== null && version.nodes.includes(slot.id)))
-      this.#servedCode = this.#code;
-    // The files on disk may be those that are being tried.
-    const isOnTrial =
-      stored.isRestarting || restarts.some((one) => one.folder !== undefined) || rollout?.kind === 'stop-first';
-    this.#version = this.#servedCode === this.#code && !isOnTrial && this.#now.lines !== null ? version : null;
+    if (version === null) {
+      [this.#code, this.#servedCode, this.#version] = [null, null, null];
+      return;
+    }
+    const folder = findJobFolder(desired.now, version);
+    this.#code = JSON.stringify([version.name, version.versionSlot, folder, this.#stored.restarts]);
+    const hasReadyNode = workers.some(({ slot, readyAt }) => readyAt !== null && version.nodes.includes(slot.id));
+    if (hasReadyNode) this.#servedCode = this.#code;
+    const mayStart = this.#servedCode === this.#code && !this.#isOnTrial() && this.#now.lines !== null;
+    this.#version = mayStart ? version : null;
+  }
+
+  /** Whether the files on disk may be those that are being tried. */
+  #isOnTrial(): boolean {
+    const { restarts, rollout } = this.#state.desired.now;
+    const hasNewFolder = restarts.some(({ folder }) => folder !== undefined);
+    return this.#stored.isRestarting || hasNewFolder || rollout?.kind === 'stop-first';
   }
 
   /** Another job, whose run may be this one's from before an edit. */
