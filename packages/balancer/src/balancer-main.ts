@@ -28,7 +28,7 @@ process.on('SIGTERM', await begin(run));
 /** Returns the function for a graceful stop. The balancer is imported on demand, so that a port holder stays small. */
 async function begin(me: BalancerIdentity): Promise<() => void> {
   const onEnd = (code: number): never => process.exit(code);
-  if (me.role === 'balancer') return (await import('./balancer.ts')).startBalancer(me, onEnd);
+  if (me.role === 'balancer') return (await import('./start.ts')).startBalancer(me, onEnd);
   const holder = new PortHolder(me, onEnd);
   return () => holder.end();
 }
