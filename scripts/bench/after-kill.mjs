@@ -1,6 +1,6 @@
 // The slowest click after the first kill of a fresh cluster: Limpet, and nginx with express-session, connect-redis and Redis. Both have four
 // processes and the same visitors, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when the click
-// was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, PAGE_KB, USERS, SHARES, WATCH and SIDES change what is measured,
+// was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, PAGE_KB, USERS, SHARES, WARM, WATCH and SIDES change what is measured,
 // and CAPACITY=<clicks a second> replaces the measurement of the capacity. PLAIN=1 serves small responses over plain HTTP, with Limpet's
 // defaults. PROFILE=1 shows each cluster's first second.
 import { spawn } from 'node:child_process';
@@ -15,18 +15,18 @@ import { appFile as file, startLimpet, startPeer } from './stacks/setups.mjs';
 
 const isPlain = process.env.PLAIN === '1';
 const nodes = Number(process.env.NODES ?? 4);
-const sessions = Number(process.env.USERS ?? (isPlain ? 5_000 : 1_000));
+const sessions = Number(process.env.USERS ?? (isPlain ? 2_000 : 500));
 const kills = Number(process.env.KILLS ?? 11);
 /** The loads, as shares of what the first side can serve. All sides get the same rate. One click in four is a POST that writes. */
 const shares = (process.env.SHARES ?? '0.3,0.6').split(',').map(Number);
 /** After the sign-ins, each cluster serves full load and then the measured load for these times, so that its code is compiled. */
-const [warmMs, leadMs] = [1_000 * Number(process.env.WARM ?? 3), 1_500];
-/** The capacity is measured over this time, after full load for as long. */
+const [warmMs, leadMs] = [1_000 * Number(process.env.WARM ?? 4), 1_500];
+/** The capacity is measured in steps of this length. */
 const capacityMs = 5_000;
 /** By then both sides use the restarted process: nginx sends it nothing for 10 s, and Limpet's slow start takes up to 20 s. */
 const watchMs = 1_000 * Number(process.env.WATCH ?? 25);
 /** The death is over after this time. Later clicks are delayed by the start of the new process, and by its cold code. */
-const deathMs = 500;
+const deathMs = 400;
 /** So many users click in turn. */
 const visitsAtOnce = Math.ceil(sessions / 8);
 const page = isPlain ? {} : { APP: 'page', PAGE_KB: process.env.PAGE_KB ?? '10' };
@@ -109,9 +109,11 @@ async function withFresh(start, measure) {
   }
 }
 
+/** The capacity at about the age at which a cluster is killed, and once V8 has had more time to compile. */
 async function measureCapacity(side) {
-  await loadFully(side, capacityMs);
-  return Math.round(await loadFully(side, capacityMs));
+  const rates = [];
+  while (rates.length < 5) rates.push(Math.round(await loadFully(side, capacityMs)));
+  return { early: rates[1], late: rates[4] };
 }
 
 /** Resolves with the CPU time of each group of processes in each `stepMs`. */
@@ -166,10 +168,14 @@ export async function benchAfterKill() {
   const capacities = [];
   if (!process.env.CAPACITY) {
     for (const [name, start] of sides) capacities.push([name, await withFresh(start, measureCapacity)]);
-    printTable('capacity, clicks a second', capacities);
+    const rows = capacities.map(([name, { early, late }]) => [name, `${early}, ${late}`]);
+    printTable(
+      `capacity after ${capacityMs / 1_000} s and ${(4 * capacityMs) / 1_000} s of full load, clicks a second`,
+      rows,
+    );
   }
   for (const share of kills > 0 ? shares : []) {
-    const rate = Math.round(share * (process.env.CAPACITY ?? capacities[0][1]));
+    const rate = Math.round(share * (process.env.CAPACITY ?? capacities[0][1].early));
     const results = sides.map(([name, start]) => ({ name, start, rounds: [] }));
     for (let round = 0; round < kills; round += 1) {
       for (const { name, start, rounds } of round % 2 === 0 ? results : results.toReversed()) {
