@@ -1,8 +1,10 @@
 import { once } from 'node:events';
 import { Agent, createServer, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer, type Server, type Socket } from 'node:net';
-import { text } from 'node:stream/consumers';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Writable } from 'node:stream';
+import { buffer, text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Relay } from './relay.ts';
 
 const ok = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok';
@@ -48,6 +50,34 @@ const rawServer = (respond: (socket: Socket, count: number, piece: string) => vo
     socket.on('data', (piece) => respond(socket, ++count, piece.toString('latin1')));
   });
 
+/** Writes to `stream` until it takes no more, and resolves with the bytes that it has taken. */
+async function fillUp(stream: Writable): Promise<number> {
+  const piece = Buffer.alloc(2 ** 20);
+  let bytes = 0;
+  let isTaken = true;
+  for (; isTaken && bytes < unboundedBytes; bytes += piece.length)
+    isTaken = stream.write(piece) || (await Promise.race([once(stream, 'drain').then(() => true), sleep(300, false)]));
+  return bytes;
+}
+
+/** Far more than the kernel's buffers hold. */
+const unboundedBytes = 128 * 2 ** 20;
+
+test.each([
+  ['GET', '\r\n'],
+  ['POST', 'content-length: 0\r\n\r\n'],
+  ['POST', 'content-length: 5\r\n\r\norder'],
+  ['DELETE', 'transfer-encoding: chunked\r\n\r\n5\r\norder\r\n0\r\n\r\n'],
+])('a %s that ends with %j reaches the command as the balancer has written it', async (method, end) => {
+  const lines = 'host: Shop.example\r\nconnection: keep-alive\r\nX-b: 1\r\nx-A: \xe4\r\nX-B: 2\r\nX-Empty: \r\n';
+  const sent = `${method} /a/../%7e?b HTTP/1.1\r\n${lines}${end}`;
+  let got = '';
+  const { frontPort } = await relayTo(rawServer((_, __, piece) => (got += piece)));
+  connect(frontPort, '127.0.0.1').write(sent, 'latin1');
+  await vi.waitUntil(() => got.length >= sent.length, 60_000);
+  expect(got).toBe(sent);
+});
+
 describe('a command that closes an idle connection just as a request is sent', () => {
   test.each([
     ['in silence', (socket: Socket) => socket.destroy()],
@@ -55,6 +85,22 @@ describe('a command that closes an idle connection just as a request is sent', (
   ])('fails no GET, if it does so %s', async (_, close) => {
     const { ask } = await relayTo(rawServer((socket, count) => (count === 1 ? socket.write(ok) : close(socket))));
     for (let round = 0; round < 3; round++) expect((await ask()).body).toBe('ok');
+  });
+
+  test.each([
+    ['twice, if the first connection was used', 1, 2],
+    ['once, if its connection was new', 0, 1],
+  ])('gets a GET that it never responds to %s', async (_, earlier, times) => {
+    let count = 0;
+    const command = rawServer((socket, _, piece) => {
+      if (!piece.startsWith('GET /fatal')) return socket.write(ok);
+      count += 1;
+      return socket.destroy();
+    });
+    const { ask } = await relayTo(command);
+    if (earlier > 0) await ask();
+    await expect(ask({ path: '/fatal' })).rejects.toThrow('socket hang up');
+    expect(count).toBe(times);
   });
 
   test('fails no POST, and gets none twice', async () => {
@@ -77,12 +123,32 @@ describe('a connection to the command', () => {
     expect((await ask()).body).toBe((await ask()).body);
   });
 
+  test.each([undefined, 'order'])('is new for a POST with the body %s, and closes after it', async (body) => {
+    const command = Object.assign(portEcho(), { keepAliveTimeout: 600_000 });
+    const { ask } = await relayTo(command);
+    const shared = (await ask()).body;
+    const closed = once(command, 'connection').then(([socket]) => once(socket, 'close'));
+    const ports = [shared, (await ask({ method: 'POST' }, body)).body, (await ask({ method: 'POST' }, body)).body];
+    await closed;
+    expect(new Set(ports).size).toBe(3);
+  });
+
+  test('does not stay idle for as long as the command allows, because it may hold the thread that a POST needs', async () => {
+    const command = Object.assign(portEcho(), { keepAliveTimeout: 600_000 });
+    const { ask } = await relayTo(command);
+    const [[socket], { statusCode }] = await Promise.all([once(command, 'connection'), ask()]);
+    await once(socket, 'close');
+    expect(statusCode).toBe(200);
+  });
+
   test("stays one visitor's after a sign-in with NTLM", async () => {
     const { ask } = await relayTo(portEcho());
     const agent = new Agent({ keepAlive: true });
     const signedIn = (await ask({ agent, headers: { authorization: 'NTLM TlRM' } })).body;
     expect((await ask()).body).not.toBe(signedIn);
     expect((await ask({ agent, method: 'POST' })).body).toBe(signedIn);
+    expect((await ask({ agent, method: 'POST' }, 'order')).body).toBe(signedIn);
+    expect((await ask({ agent })).body).toBe(signedIn);
   });
 
   test('is not used again after a HEAD, whose body the command may send all the same', async () => {
@@ -117,6 +183,24 @@ describe('a request body', () => {
       expect(await ask({ method: 'POST' }, body)).toMatchObject({ statusCode: 413, body: 'no' });
   });
 
+  test('does not hide that a reset has cut a response without a length', async () => {
+    const command = createTcpServer((socket) => {
+      socket.once('data', () => socket.write('HTTP/1.0 200 OK\r\n\r\nhalf', () => socket.resetAndDestroy()));
+    });
+    const { ask } = await relayTo(command);
+    await expect(ask({ method: 'POST' }, body)).rejects.toThrow();
+  });
+
+  test('waits for a command that does not read', async () => {
+    const command = createServer();
+    const { open } = await relayTo(command);
+    const sent = open({ method: 'POST' }).on('error', () => {});
+    const [[req], bytes] = await Promise.all([once(command, 'request'), fillUp(sent)]);
+    expect(bytes).toBeLessThan(unboundedBytes);
+    sent.end();
+    expect((await buffer(req)).length).toBe(bytes);
+  });
+
   test('streams while the response does', async () => {
     const { open } = await relayTo(createServer((req, res) => req.pipe(res)));
     const sent = open({ method: 'POST' });
@@ -137,13 +221,28 @@ describe('a request body', () => {
     await expect(text(req)).rejects.toThrow('aborted');
   });
 
-  test('arrives although its client has left right after it', async () => {
-    const command = createServer();
-    const { frontPort } = await relayTo(command);
-    connect(frontPort, '127.0.0.1').end('POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\norder');
-    const read = new Promise((resolve) => command.on('request', (req) => req.once('data', resolve)));
-    expect(String(await read)).toBe('order');
+  test('that its client cuts after the response is cut for the command too', async () => {
+    const command = rawServer((socket, count) => count === 1 && socket.write(ok));
+    const { open } = await relayTo(command);
+    const sent = open({ method: 'POST' }).on('error', () => {});
+    sent.write('half');
+    const [[socket], [response]] = await Promise.all([once(command, 'connection'), once(sent, 'response')]);
+    expect(await text(response)).toBe('ok');
+    sent.destroy();
+    await once(socket, 'close');
   });
+
+  test.each([0, 5, 70_000, 200_000])(
+    'of %i bytes arrives although its client has left right after it',
+    async (bytes) => {
+      const command = createTcpServer();
+      const { frontPort } = await relayTo(command);
+      const order = 'a'.repeat(bytes);
+      connect(frontPort, '127.0.0.1').end(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes}\r\n\r\n${order}`);
+      const [socket] = await once(command, 'connection');
+      expect((await text(socket)).split('\r\n\r\n')[1]?.length).toBe(bytes);
+    },
+  );
 });
 
 describe('a response', () => {
@@ -170,6 +269,38 @@ describe('a response', () => {
   test('that the command cuts is cut for the client too', async () => {
     const { ask } = await answering('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n');
     await expect(ask()).rejects.toThrow('aborted');
+  });
+
+  test('keeps the case and the order of its lines', async () => {
+    const { ask } = await answering('HTTP/1.1 200 OK\r\nx-B: 1\r\nX-a: 2\r\nX-b: 3\r\ncontent-LENGTH: 0\r\n\r\n');
+    expect((await ask()).rawHeaders.slice(0, 8).join()).toBe('x-B,1,X-a,2,X-b,3,content-LENGTH,0');
+  });
+
+  test('without a length is cut for the client if a reset ends it', async () => {
+    const command = rawServer((socket) => socket.write('HTTP/1.0 200 OK\r\n\r\nhalf', () => socket.resetAndDestroy()));
+    await expect((await relayTo(command)).ask()).rejects.toThrow('aborted');
+  });
+
+  test.each([
+    ['hello\r\n\r\n', 'no status line'],
+    ['HTTP/1.1 101 Go\r\n\r\n', 'a 101 that was not requested'],
+    ['HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n', 'the size of a chunk'],
+  ])('such as %j is refused, and the log says why', async (response, why) => {
+    const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    onTestFinished(() => write.mockRestore());
+    await expect((await answering(response)).ask()).rejects.toThrow();
+    expect(write.mock.calls).toEqual([[`limpet: the command's response is not valid HTTP/1.1: ${why}\n`]]);
+  });
+
+  test('waits for a client that does not read', async () => {
+    const command = createServer();
+    const { open } = await relayTo(command);
+    const sent = open().end();
+    const [, res] = await once(command, 'request');
+    const [[response], bytes] = await Promise.all([once(sent, 'response'), fillUp(res)]);
+    expect(bytes).toBeLessThan(unboundedBytes);
+    res.end();
+    expect((await buffer(response)).length).toBe(bytes);
   });
 
   test('begins with its head, and ends at the command when its client leaves', async () => {
