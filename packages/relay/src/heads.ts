@@ -1,8 +1,32 @@
 import type { IncomingMessage } from 'node:http';
-import { type ResponseHead, reverseUrl } from '@limpet/balancer/responses';
+import {
+  HeaderLines,
+  type OutgoingRequest,
+  type ResponseHandler,
+  type ResponseHead,
+  reverseUrl,
+} from '@limpet/balancer/client';
 
-/** The head as the worker has got it. The balancer has checked it, and the worker has removed the internal lines. */
-export function formatRequestHead({ method, url, rawHeaders }: IncomingMessage): string {
+/** The pool writes these itself, in the places where the balancer has put them. */
+const poolLine = /^(?:host|connection|content-length|transfer-encoding)$/i;
+const noLines = HeaderLines.ofList([]);
+
+/** The request as the worker has got it. The balancer has checked its lines, and the worker has removed the internal ones. */
+export function outgoingRequestOf(
+  { method = '', url = '', headers, rawHeaders }: IncomingMessage,
+  body: OutgoingRequest['body'],
+  needsNewConnection: boolean,
+  handler: ResponseHandler,
+): OutgoingRequest {
+  let lastLines = '';
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    if (!poolLine.test(rawHeaders[at] ?? '')) lastLines += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
+  const head = { method, path: url, host: headers.host ?? '', lines: noLines };
+  return { head, requestId: null, lastLines, body, timeoutMs: 0, needsNewConnection, handler };
+}
+
+/** The head of an upgrade, as the worker has got it. */
+export function formatHandshake({ method, url, rawHeaders }: IncomingMessage): string {
   let text = `${method} ${url} HTTP/1.1\r\n`;
   for (let at = 0; at < rawHeaders.length; at += 2) text += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
   return `${text}\r\n`;

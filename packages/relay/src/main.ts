@@ -5,6 +5,7 @@
 
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
+import { exceptions } from '@limpet/balancer/client';
 import { LimpetError } from '@limpet/core';
 import { findFreePort } from '@limpet/system';
 import { startRelayWorker } from '@limpet/worker/relay-worker';
@@ -12,6 +13,7 @@ import { RunningCommand } from './command.ts';
 import { CommandPort } from './command-port.ts';
 import { Relay } from './relay.ts';
 
+exceptions.subscribe((error) => console.error('limpet: an exception in the relay has ended a request:', error));
 // First, because the worker takes over every `listen` of its process.
 const freePort = await findFreePort();
 const worker = await startRelayWorker();

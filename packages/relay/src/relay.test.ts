@@ -271,6 +271,13 @@ describe('a response', () => {
     await expect(ask()).rejects.toThrow('aborted');
   });
 
+  test('keeps every byte of its body', async () => {
+    const bytes = Buffer.from(Array.from({ length: 256 }, (_, at) => at));
+    const { open } = await answering(`HTTP/1.1 200 OK\r\nContent-Length: 256\r\n\r\n${bytes.toString('latin1')}`);
+    const [response] = await once(open().end(), 'response');
+    expect(await buffer(response)).toEqual(bytes);
+  });
+
   test('keeps the case and the order of its lines', async () => {
     const { ask } = await answering('HTTP/1.1 200 OK\r\nx-B: 1\r\nX-a: 2\r\nX-b: 3\r\ncontent-LENGTH: 0\r\n\r\n');
     expect((await ask()).rawHeaders.slice(0, 8).join()).toBe('x-B,1,X-a,2,X-b,3,content-LENGTH,0');

@@ -1,11 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
-import { countGarbage } from '@limpet/balancer/responses';
+import { countGarbage } from '@limpet/balancer/client';
+import { SwapRemoveSet } from '@limpet/core';
 import type { RelayWorker } from '@limpet/worker/relay-worker';
+import { CommandPools } from './command-pools.ts';
 import type { CommandPort } from './command-port.ts';
-import { IdleConnections } from './connection.ts';
 import { Exchange, type ExchangeContext, type UnsentRequest } from './exchange.ts';
-import { formatRequestHead } from './heads.ts';
+import { formatHandshake } from './heads.ts';
 
 /**
  * A connection breaks before the shell, and npm below it, have reported the command's death. A request has to be running at that moment, or
@@ -15,16 +16,18 @@ const deathMs = 500;
 
 /** Passes the requests and WebSockets of a worker on to its command. */
 export class Relay implements ExchangeContext {
-  readonly idle = new IdleConnections();
   readonly giveBack: RelayWorker['giveBack'];
   readonly isRetry: RelayWorker['isRetry'];
   readonly failRequest: RelayWorker['failRequest'];
   readonly #port: Pick<CommandPort, 'number' | 'host' | 'untilOpen'>;
   readonly #closedMsMax: number;
   readonly #onClosedPort: () => void;
-  /** The requests that have no connection yet. Each says whether it waits for the port to open again. */
-  readonly #unsent = new Map<UnsentRequest, boolean>();
-  readonly #ownIdle = new WeakMap<object, IdleConnections>();
+  /** The requests whose connection is being made. */
+  readonly #connecting = new SwapRemoveSet<UnsentRequest>();
+  /** Those that wait for the port to open again, in order. */
+  readonly #waiting = new Set<UnsentRequest>();
+  /** By host: a command that opens its port anew may do so at the other loopback address. */
+  readonly #pools = new Map<string, CommandPools>();
   #closedTimer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
@@ -57,13 +60,14 @@ export class Relay implements ExchangeContext {
     let command: Socket | null = null;
     const begin = (socket: Socket): void => {
       this.forget(request);
-      socket.write(Buffer.concat([Buffer.from(formatRequestHead(req), 'latin1'), early]));
+      socket.write(Buffer.concat([Buffer.from(formatHandshake(req), 'latin1'), early]));
       client.pipe(socket).pipe(client, { end: false });
       for (const one of [client, socket]) one.on('data', countGarbage);
       const end = (): void => void client.destroySoon();
       socket.once('close', () => (socket.bytesRead === 0 ? this.afterBreak(end) : end()));
     };
     const request: UnsentRequest = {
+      at: 0,
       connect: (host) => {
         const socket = connect({ host, port: this.port, noDelay: true }, () => begin(socket));
         socket.on('error', (error: NodeJS.ErrnoException) => error.syscall === 'connect' && this.dial(request, error));
@@ -84,34 +88,33 @@ export class Relay implements ExchangeContext {
   /** The command takes no more requests. Those that it has not got go back to the balancer. */
   close(): void {
     this.#isClosed = true;
-    this.idle.closeAll();
-    const unsent = [...this.#unsent.keys()];
-    this.#unsent.clear();
+    for (const pools of this.#pools.values()) pools.close();
+    const unsent = [...this.#waiting, ...this.#connecting.empty()];
+    this.#waiting.clear();
     for (const request of unsent) request.giveUp(true);
   }
 
-  idleOf({ socket }: IncomingMessage, isNeeded: boolean): IdleConnections | undefined {
-    if (isNeeded && !this.#ownIdle.has(socket)) this.#ownIdle.set(socket, new IdleConnections());
-    return this.#ownIdle.get(socket);
+  poolsAt(host: string): CommandPools {
+    return this.#pools.getOrInsertComputed(host, () => new CommandPools(host, this.port));
   }
 
   dial(request: UnsentRequest, error?: NodeJS.ErrnoException): void {
     const { host } = this.#port;
     // A dying command resets the connections that it has not accepted yet.
     const isRefused = error?.code === 'ECONNREFUSED' || error?.code === 'ECONNRESET';
-    if (this.#isClosed || (error !== undefined && !isRefused)) {
-      this.forget(request);
-      request.giveUp(this.#isClosed);
-      return;
+    this.forget(request);
+    if (this.#isClosed || (error !== undefined && !isRefused)) request.giveUp(this.#isClosed);
+    else if (host === null || isRefused) {
+      this.#waiting.add(request);
+      this.#awaitPort();
+    } else {
+      this.#connecting.enter(request);
+      request.connect(host);
     }
-    const isWaiting = host === null || isRefused;
-    this.#unsent.set(request, isWaiting);
-    if (isWaiting) this.#awaitPort();
-    else request.connect(host);
   }
 
   forget(request: UnsentRequest): void {
-    this.#unsent.delete(request);
+    if (!this.#connecting.leave(request)) this.#waiting.delete(request);
   }
 
   afterBreak(cut: () => void): void {
@@ -130,7 +133,7 @@ export class Relay implements ExchangeContext {
     void this.#port.untilOpen().then(() => {
       clearTimeout(timer);
       this.#closedTimer = null;
-      for (const [request, isWaiting] of [...this.#unsent]) if (isWaiting) this.dial(request);
+      for (const request of [...this.#waiting]) this.dial(request);
     });
   }
 }
