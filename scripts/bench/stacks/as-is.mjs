@@ -1,4 +1,5 @@
 // What the relay of `--as-is` costs: one process of one app behind nginx, behind the relay, and loaded by Limpet. The sides take turns.
+// BEFORE=<a built clone> adds the relay of that version of Limpet.
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
@@ -8,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { nginxArguments, nginxFile, startServer } from '../../../packages/drill/dist/compare/server.js';
 import { childrenOf } from '../../../packages/drill/dist/compare/usage.js';
 import { cpuOf, percentile, printTable, residentMb, startCluster } from '../cluster.mjs';
+import { ownClone } from './setups.mjs';
 
 const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));
 const pageEnv = { APP: 'page', PAGE_KB: '10', SESSIONS: 'memory' };
@@ -35,12 +37,13 @@ async function startNginx(app) {
   return { url: `http://127.0.0.1:${nginx.port}`, roots: [nginx.pid, server.pid], stop };
 }
 
-async function startLimpet(what, flags) {
+async function startLimpet(what, flags, clone = ownClone) {
   const { url, pid, status, stop } = await startCluster(
     { ...pageEnv, LIMPET_ADOPT_SESSIONS: 'off' },
     ['--nodes', '1', ...flags],
     null,
     what,
+    join(clone, 'packages/limpet/bin/limpet.js'),
   );
   return { url, roots: [pid], workerPid: (await status()).nodes[0].pid, stop };
 }
@@ -106,12 +109,15 @@ export async function benchAsIs() {
 }
 
 async function compare(app, cases) {
+  const command = `"${process.execPath}" "${app}"`;
   const sides = {
     nginx: await startNginx(app),
-    '--as-is': await startLimpet(`"${process.execPath}" "${app}"`, ['--as-is']),
+    '--as-is': await startLimpet(command, ['--as-is']),
     loaded: await startLimpet(app, []),
   };
   try {
+    for (const clone of process.env.BEFORE?.split(',') ?? [])
+      sides[clone] = await startLimpet(command, ['--as-is'], clone);
     for (const side of Object.values(sides))
       Object.assign(side, { agent: new Agent({ keepAlive: true }), cookies: new Map() });
     // The app's session begins.
