@@ -8,9 +8,5 @@ export { breakOff, Upload } from './http/request-body.ts';
 export type { ResponseHead } from './http/response-head.ts';
 export { ConnectionBudget } from './limits/concurrency.ts';
 export { reverseUrl } from './rules/reverse-mapping.ts';
-export {
-  ConnectionPool,
-  type ExchangeController,
-  type OutgoingRequest,
-  type ResponseHandler,
-} from './upstream/connection-pool.ts';
+export { ConnectionPool } from './upstream/connection-pool.ts';
+export type { ExchangeController, OutgoingRequest, ResponseHandler } from './upstream/upstream-client.ts';

@@ -15,8 +15,8 @@ import { tagOf } from '../affinity/pin-cookie.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { isLocalExhaustion } from '../limits/concurrency.ts';
 import { externalConnectMs, externalIdleMs, portProbeMs } from '../limits/limits.ts';
-import type { TlsVerification } from '../upstream/connection-pool.ts';
-import { connectOptionsOf } from '../upstream/connection-pool.ts';
+import type { TlsVerification } from '../upstream/endpoint.ts';
+import { connectOptionsOf } from '../upstream/endpoint.ts';
 import { UpstreamConnections } from '../upstream/upstream-connections.ts';
 
 const isFull = (address: UpstreamAddress): boolean => address.isFull;

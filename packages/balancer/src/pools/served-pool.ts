@@ -7,7 +7,7 @@ import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinit
 import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { poolWaitingMax } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
-import type { TlsVerification } from '../upstream/connection-pool.ts';
+import type { TlsVerification } from '../upstream/endpoint.ts';
 import { PoolRewrites } from './pool-rewrites.ts';
 import { PoolUpstream } from './pool-upstream.ts';
 

@@ -1,6 +1,6 @@
 import type { ResponseHead } from '../http/response-head.ts';
 import type { LoadPeriod, OverloadRule } from '../rules/overload.ts';
-import type { ExchangeController } from '../upstream/connection-pool.ts';
+import type { ExchangeController } from '../upstream/upstream-client.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
 import type { ProxyRequest } from './request.ts';

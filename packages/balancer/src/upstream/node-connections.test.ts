@@ -5,7 +5,7 @@ import { nodeIdAt } from '@limpet/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { queueMax } from '../limits/limits.ts';
-import { takeSocketPath } from './connection-pool.ts';
+import { takeSocketPath } from './endpoint.ts';
 import { NodeConnections } from './upstream-connections.ts';
 
 test('counts requests against the limit of a node, and not tunnels', () => {

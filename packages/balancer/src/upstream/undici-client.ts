@@ -16,24 +16,13 @@ import {
   idleSlackMs,
   responseHeadBytesMax,
 } from '../limits/limits.ts';
-import type {
-  Endpoint,
-  ExchangeController,
-  OutgoingRequest,
-  ResponseHandler,
-  UpstreamClient,
-} from './connection-pool.ts';
-import {
-  canProveUnread,
-  hasClosed,
-  headerListOf,
-  isCutByReset,
-  takeSocketPath,
-  timeoutError,
-  unreadError,
-} from './connection-pool.ts';
+import type { Endpoint } from './endpoint.ts';
+import { canProveUnread, isCutByReset, takeSocketPath } from './endpoint.ts';
 import { readHeadsFirst } from './normalize-head.ts';
 import { readAfterFailedWrite } from './send-upload.ts';
+import type { ExchangeController, OutgoingRequest, ResponseHandler, UpstreamClient } from './upstream-client.ts';
+import { hasClosed, timeoutError, unreadError } from './upstream-client.ts';
+import { headerListOf } from './write-request.ts';
 
 /**
  * Sends what `ConnectionPool` does not: https, uploads and unusual requests to external upstreams, and whole bodies with `--lane careful`.

@@ -12,9 +12,12 @@ import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
 import { tunnelHalfClosedMs } from '../limits/limits.ts';
-import type { Endpoint, OutgoingRequest, UpstreamClient } from '../upstream/connection-pool.ts';
-import { headerListOf, hostAndPortOf, takeSocketPath, timeoutError } from '../upstream/connection-pool.ts';
+import type { Endpoint } from '../upstream/endpoint.ts';
+import { hostAndPortOf, takeSocketPath } from '../upstream/endpoint.ts';
 import { readHeadsFirst } from '../upstream/normalize-head.ts';
+import type { OutgoingRequest, UpstreamClient } from '../upstream/upstream-client.ts';
+import { timeoutError } from '../upstream/upstream-client.ts';
+import { headerListOf } from '../upstream/write-request.ts';
 
 /**
  * A client that asks for a WebSocket. http-proxy's `ws()` sends the handshake of each attempt, writes the 101 and pipes the two sockets. The
