@@ -58,6 +58,6 @@ export const isCutByReset = (
   { status }: ResponseHead,
   socket: Socket,
   { socketPath }: Endpoint,
-  hasFailedWrite = false,
+  hasFailedWrite: boolean,
 ): boolean =>
   status < 400 && socketPath === null && (hasFailedWrite || !socket.readableEnded || hasUnreadReset(socket));

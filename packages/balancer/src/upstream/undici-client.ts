@@ -176,11 +176,13 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   }
 
   onResponseEnd({ rawTrailers }: Dispatcher.DispatchController): void {
-    const [head, socket] = [this.#head, this.connection?.socket];
+    const head = this.#head;
+    const { socket, hasFailedWrite = false } = this.connection ?? {};
     this.resume();
     this.connection = null;
     this.#guard(() => {
-      if (head?.isUntilClose && socket && isCutByReset(head, socket, this.#endpoint)) this.#handler.failed(hasClosed);
+      if (head?.isUntilClose && socket && isCutByReset(head, socket, this.#endpoint, hasFailedWrite))
+        this.#handler.failed(hasClosed);
       else this.#handler.end(((rawTrailers ?? []) as Buffer[]).map((part) => part.toString('latin1')));
     });
     if (this.isLast || socket?.writableEnded) socket?.destroy();
