@@ -54,8 +54,6 @@ export function syncPathNow(path: string): void {
   if (file !== null) fs.fsyncSync(file.fd);
 }
 
-export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
-
 const isMissing = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(Object(error).code);
 
 /**

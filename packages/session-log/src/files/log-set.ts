@@ -1,11 +1,11 @@
 import { join } from 'node:path';
+import { messageOf } from '@limpet/core';
 import {
   formatState,
   type LogFiles,
   type LogState,
   readOpenState,
   readState,
-  reasonOf,
   stateName,
   unlessMissing,
 } from './log-files.ts';
@@ -131,7 +131,7 @@ export class LogSet {
       try {
         if (act()) return;
       } catch (error) {
-        this.why = reasonOf(error);
+        this.why = messageOf(error);
       }
       followed.isAtEnd = false;
     };
@@ -201,7 +201,7 @@ export class LogSet {
       }
       return true;
     } catch (error) {
-      this.why = reasonOf(error);
+      this.why = messageOf(error);
       return false;
     }
   }

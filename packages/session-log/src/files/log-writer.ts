@@ -1,13 +1,6 @@
 import { basename, join } from 'node:path';
-import {
-  formatState,
-  initialState,
-  type LogFiles,
-  type LogState,
-  reasonOf,
-  stateName,
-  unlessMissing,
-} from './log-files.ts';
+import { messageOf } from '@limpet/core';
+import { formatState, initialState, type LogFiles, type LogState, stateName, unlessMissing } from './log-files.ts';
 import { makeSegmentHead, type Segment, type Segments, segmentHeadBytes } from './segments.ts';
 import type { SpareFile } from './spare-file.ts';
 
@@ -109,7 +102,7 @@ export class LogWriter {
     } catch (error) {
       this.#isTorn = true;
       this.#attempt(() => this.#cutTorn());
-      this.why = reasonOf(error);
+      this.why = messageOf(error);
       return false;
     }
     this.#offset += bytes.length;
@@ -217,7 +210,7 @@ export class LogWriter {
       act();
       return true;
     } catch (error) {
-      this.why = reasonOf(error);
+      this.why = messageOf(error);
       return false;
     }
   }

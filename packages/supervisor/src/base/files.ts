@@ -1,7 +1,7 @@
 import { fsync, fsyncSync, readdirSync, readFileSync, renameSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { attempt } from '@limpet/core';
+import { attempt, messageOf } from '@limpet/core';
 import { openDescriptor } from '@limpet/system';
 
 /**
@@ -51,8 +51,6 @@ export function syncFolder(path: string): void {
   fsyncSync(folder.fd);
 }
 
-export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
-
 /** The parsed content of a JSON file, null when it is missing or not JSON. */
 export const readJson = (path: string): unknown => attempt(() => JSON.parse(readText(path)), null);
 
@@ -61,7 +59,7 @@ export function saveJson(path: string, content: unknown, failure: string, warn: 
   try {
     replaceFile(path, `${JSON.stringify(content)}\n`, false);
   } catch (error) {
-    warn(`${failure}: ${reasonOf(error)}`);
+    warn(`${failure}: ${messageOf(error)}`);
   }
 }
 

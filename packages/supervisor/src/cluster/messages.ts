@@ -1,8 +1,7 @@
-import { LimpetError, Repository } from '@limpet/core';
+import { LimpetError, messageOf, Repository } from '@limpet/core';
 import { availableProcessors } from '@limpet/system';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
-import { reasonOf } from '../base/files.ts';
 import type { RunningChild } from '../processes/running-child.ts';
 import type { ClusterWith } from './context.ts';
 import { pinUserSoon } from './placement.ts';
@@ -218,7 +217,7 @@ function onBalancerMessage(cluster: MessageContext, peer: ControlPeer, message: 
         pinUserSoon(cluster, message.family, message.to);
       } catch (error) {
         // The target of the pin link may have been removed meanwhile. The sessions then stay, and the user gets an error page.
-        cluster.warn(`a pin link could not be applied: ${reasonOf(error)}`);
+        cluster.warn(`a pin link could not be applied: ${messageOf(error)}`);
       }
       return;
     case 'failed':
@@ -235,7 +234,7 @@ async function answer(
   try {
     peer.send({ kind: 'answer', sequence, ok: true, body: await runQuery(cluster, question, body, peer.gone) });
   } catch (error) {
-    const { code, detail } = error instanceof LimpetError ? error : badCommand(reasonOf(error));
+    const { code, detail } = error instanceof LimpetError ? error : badCommand(messageOf(error));
     peer.send({ kind: 'answer', sequence, ok: false, body: { code, detail } });
   }
 }

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
+import { messageOf } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
-import { reasonOf, replaceFile } from '../base/files.ts';
+import { replaceFile } from '../base/files.ts';
 import type { ProcessEnvironment } from '../processes/environment.ts';
 import { type Lock, lockRunDirectory } from '../run-directory/lock.ts';
 import { openRunDirectory } from '../run-directory/run-directory.ts';
@@ -68,7 +69,7 @@ export class RunDirectoryGuard {
         () => {
           this.#failure = null;
         },
-        (error: unknown) => this.#failed(reasonOf(error)),
+        (error: unknown) => this.#failed(messageOf(error)),
       )
       .finally(() => {
         this.#isBusy = false;
@@ -83,7 +84,7 @@ export class RunDirectoryGuard {
         `the session log ${sessionLog.path} was deleted, and the nodes write it again; exclude it from cleanups (systemd: RemoveIPC=no), or choose another directory with --session-log <dir>`,
       );
     } catch (error) {
-      this.#failed(reasonOf(error));
+      this.#failed(messageOf(error));
     }
   }
 

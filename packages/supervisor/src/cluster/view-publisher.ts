@@ -1,6 +1,5 @@
-import type { Death, FromSupervisor, View, ViewNumber } from '@limpet/core';
+import { type Death, type FromSupervisor, messageOf, type View, type ViewNumber } from '@limpet/core';
 import type { ControlPeer, ControlServer } from '../base/control-server.ts';
-import { reasonOf } from '../base/files.ts';
 import type { ViewHistory } from '../run-directory/view-history.ts';
 
 /** Writes each new view to disk before it broadcasts it, and sends processes the views that they have missed. */
@@ -63,6 +62,6 @@ function tryWrite(write: () => void): string | null {
     write();
     return null;
   } catch (error) {
-    return `the list of nodes cannot be written to disk: ${reasonOf(error)}`;
+    return `the list of nodes cannot be written to disk: ${messageOf(error)}`;
   }
 }

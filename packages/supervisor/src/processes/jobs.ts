@@ -1,5 +1,5 @@
 import { parseJobLine } from '@limpet/config';
-import { unreachable } from '@limpet/core';
+import { messageOf, unreachable } from '@limpet/core';
 import {
   createMark,
   type EndOptions,
@@ -12,7 +12,6 @@ import {
 import type { JobStatus } from '../base/api-types.ts';
 import type { AppVersion } from '../base/desired-state.ts';
 import type { Audience } from '../base/events.ts';
-import { reasonOf } from '../base/files.ts';
 import type { Job, JobRun } from '../base/job-record.ts';
 import {
   type JobCommand,
@@ -144,7 +143,7 @@ export class Jobs {
     switch (effect.kind) {
       case 'start':
         this.#start(effect.job, effect.version, now).catch((error: unknown) => {
-          environment.warn(`${effect.job.name} cannot be started: ${reasonOf(error)}`);
+          environment.warn(`${effect.job.name} cannot be started: ${messageOf(error)}`);
           this.#step({ kind: 'gone', job: effect.job });
         });
         break;
@@ -172,7 +171,7 @@ export class Jobs {
         try {
           this.#save(effect.isDurable);
         } catch (error) {
-          environment.warn(`no job starts while ${reasonOf(error)}`);
+          environment.warn(`no job starts while ${messageOf(error)}`);
         }
         break;
       default:
@@ -265,7 +264,7 @@ export class Jobs {
     try {
       writeJobs(run, this.#machine.stored, isDurable);
     } catch (error) {
-      throw new Error(`${run.jobs} cannot be written: ${reasonOf(error)}`, { cause: error });
+      throw new Error(`${run.jobs} cannot be written: ${messageOf(error)}`, { cause: error });
     }
   }
 

@@ -1,5 +1,4 @@
-import { failureTime } from '@limpet/core';
-import { reasonOf } from '../base/files.ts';
+import { failureTime, messageOf } from '@limpet/core';
 import { identityOf } from '../run-directory/find-orphans.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import { type BoundPorts, bindPorts, type Ports, urlOf } from './bind-port.ts';
@@ -60,7 +59,7 @@ export class PublicPort {
 
   /** Starts a process with the listening sockets as its descriptors 3 and up. */
   start(spec: LaunchSpec): Promise<SpawnResult> {
-    return this.#track(this.#start(spec).catch(reasonOf));
+    return this.#track(this.#start(spec).catch(messageOf));
   }
 
   #track<Result>(started: Promise<Result>): Promise<Result> {

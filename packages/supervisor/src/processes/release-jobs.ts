@@ -1,5 +1,5 @@
 import type { Config } from '@limpet/config';
-import { reasonOf } from '../base/files.ts';
+import { messageOf } from '@limpet/core';
 import { findJobFolder, findJobVersion } from '../rules/jobs.ts';
 import type { OperationState } from '../rules/operations/state.ts';
 
@@ -96,7 +96,7 @@ export class ReleaseJobs {
 
   #keep(folder: string, error: unknown): Lines {
     this.#listener.warn(
-      `the jobs stay as they are, because the configuration of ${folder} cannot be read: ${reasonOf(error)}`,
+      `the jobs stay as they are, because the configuration of ${folder} cannot be read: ${messageOf(error)}`,
     );
     return this.#options.job;
   }

@@ -4,10 +4,9 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text as readAll } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { attempt, type CodeChanges, failureTime, type NodeId, type TrialSettings } from '@limpet/core';
+import { attempt, type CodeChanges, failureTime, messageOf, type NodeId, type TrialSettings } from '@limpet/core';
 import type { AppVersion } from '../base/desired-state.ts';
 import { kindOfError, ownReason, type Reason } from '../base/events.ts';
-import { reasonOf } from '../base/files.ts';
 import type { TrialResult } from '../rules/operations/events.ts';
 import { ownFile, programOf } from '../settings/releases.ts';
 import type { ProcessEnvironment } from './environment.ts';
@@ -83,7 +82,7 @@ export async function runTrial(
       reached: `${reached}, after Limpet had compiled ${count === 1 ? '1 file' : `${count} files`} of it`,
     };
   } catch (error) {
-    return { failure: ownReason(`it could not be started: ${reasonOf(error)}`) };
+    return { failure: ownReason(`it could not be started: ${messageOf(error)}`) };
   } finally {
     // After an abort, the folder may be that of the next trial already.
     if (!signal.aborted) clear();

@@ -2,8 +2,8 @@ import { appendFileSync, renameSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { attempt, type LogLevel } from '@limpet/core';
-import { freeBytesAt, reasonOf } from '../base/files.ts';
+import { attempt, type LogLevel, messageOf } from '@limpet/core';
+import { freeBytesAt } from '../base/files.ts';
 import { fileBytesMax } from './output.ts';
 import { runDirectoryAt } from './run-directory.ts';
 
@@ -25,7 +25,7 @@ export function rotateAccessLog(path: string, warn: (message: string) => void): 
   try {
     return rotate(path, accessBytesMax);
   } catch (error) {
-    warn(`${path} cannot be rotated: ${reasonOf(error)}`);
+    warn(`${path} cannot be rotated: ${messageOf(error)}`);
     return false;
   }
 }

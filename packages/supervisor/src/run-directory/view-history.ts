@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { compareViews, type Death, type SessionPin, type View, type ViewNumber } from '@limpet/core';
-import { draftOf, reasonOf, syncFolder, writeDraft } from '../base/files.ts';
+import { compareViews, type Death, messageOf, type SessionPin, type View, type ViewNumber } from '@limpet/core';
+import { draftOf, syncFolder, writeDraft } from '../base/files.ts';
 
 /** A worker that has missed more views than this is restarted. */
 const historyMax = 1_000;
@@ -180,7 +180,7 @@ export function readViews(path: string): ViewFile | string | null {
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? null : reasonOf(error);
+    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? null : messageOf(error);
   }
   try {
     const end = text.indexOf('\n');
@@ -198,7 +198,7 @@ export function readViews(path: string): ViewFile | string | null {
     const lines = body.split('\n').slice(0, -1);
     return { term, entries: lines.map((line) => JSON.parse(line, lengthen) as ViewFileEntry) };
   } catch (error) {
-    return reasonOf(error);
+    return messageOf(error);
   }
 }
 

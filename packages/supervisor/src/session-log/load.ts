@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { type Config, hasSessionLog } from '@limpet/config';
-import { derivedIdKey, LimpetError, Repository, sipKey, storeRemedyOf, type View } from '@limpet/core';
+import { derivedIdKey, LimpetError, messageOf, Repository, sipKey, storeRemedyOf, type View } from '@limpet/core';
 import {
   bytesOfLogs,
   type CopyReport,
@@ -15,7 +15,7 @@ import {
 } from '@limpet/session-log';
 import { clockZeroNow, platform } from '@limpet/system';
 import type { ClusterEvent } from '../base/events.ts';
-import { reasonOf, syncFolder, syncTree } from '../base/files.ts';
+import { syncFolder, syncTree } from '../base/files.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import type { Keys } from '../settings/keys.ts';
 import { CurrentLog } from './current-log.ts';
@@ -113,7 +113,7 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
     } catch (error) {
       signal?.throwIfAborted();
       if (isOfRunDirectory(error)) throw error;
-      const why = `the saved sessions cannot be carried over to it, and stay in ${run.saved}: ${reasonOf(error)}`;
+      const why = `the saved sessions cannot be carried over to it, and stay in ${run.saved}: ${messageOf(error)}`;
       throw new LimpetError(
         'LIMPET_STORE_SETUP',
         { store: String(repository), why, remedy: storeRemedyOf(why) },
@@ -157,13 +157,13 @@ async function copyOrReturn(
             ? `the sessions in connect-redis' keys stay in ${repository}, and their users are signed out here. To keep them, first run with that store and --connect-redis move until they have all been used`
             : null,
         (error) =>
-          `${repository} still offers the sessions to other machines, even after a sign-out here (${reasonOf(error)}): when you return to it, start this machine first`,
+          `${repository} still offers the sessions to other machines, even after a sign-out here (${messageOf(error)}): when you return to it, start this machine first`,
       );
       if (message !== null) emit({ kind: 'warning', message });
     };
     return { ...loaded, missing: unreadable, damaged: [], commit };
   } catch (error) {
-    const message = `the sessions stay in ${repository}, and their users are signed out here: ${reasonOf(error)}. If you start Limpet with that store, it serves them again`;
+    const message = `the sessions stay in ${repository}, and their users are signed out here: ${messageOf(error)}. If you start Limpet with that store, it serves them again`;
     emit({ kind: 'warning', message });
     record('log', {});
     rmSync(to, { recursive: true, force: true });
@@ -243,7 +243,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
     signal?.throwIfAborted();
     if (isOfRunDirectory(error)) throw error;
     if (isLogWritten) throw runDirectoryError(run, error);
-    throw new LimpetError('LIMPET_SESSION_LOG', { dir: directory, why: reasonOf(error) }, error);
+    throw new LimpetError('LIMPET_SESSION_LOG', { dir: directory, why: messageOf(error) }, error);
   }
   if (left !== null && !loaded.isIncomplete) removeLogFolder(left.path, run);
   report(source, loaded, Math.round(performance.now() - begin), parts);
@@ -251,7 +251,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
 }
 
 const runDirectoryError = ({ path }: RunDirectory, cause: unknown): LimpetError =>
-  new LimpetError('LIMPET_RUN_DIRECTORY', { dir: path, why: reasonOf(cause) }, cause);
+  new LimpetError('LIMPET_RUN_DIRECTORY', { dir: path, why: messageOf(cause) }, cause);
 
 const isOfRunDirectory = (error: unknown): boolean =>
   error instanceof LimpetError && error.code === 'LIMPET_RUN_DIRECTORY';

@@ -12,10 +12,10 @@ import {
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { attempt, type Lifetimes } from '@limpet/core';
+import { attempt, type Lifetimes, messageOf } from '@limpet/core';
 import { isRetiredLog, logFormat } from '@limpet/session-log';
 import { bootId, clockZeroNow, isSupervised, startTimeOf } from '@limpet/system';
-import { isOtherFolder, namesIn, readJson, reasonOf, replaceFile } from '../base/files.ts';
+import { isOtherFolder, namesIn, readJson, replaceFile } from '../base/files.ts';
 import { sessionLogsInUse } from '../run-directory/find-orphans.ts';
 import { isPrivateFolder, type RunDirectory, readClusterFile, runDirectoryAt } from '../run-directory/run-directory.ts';
 import { sharedMemory } from './log-location.ts';
@@ -152,7 +152,7 @@ export function setAsideLogFolder(path: string, run: RunDirectory): string {
     if (existsSync(onDisk)) rmSync(onDisk, { recursive: true, force: true });
     return existsSync(beside)
       ? `the session log is kept in ${beside}`
-      : `the session log cannot be kept: ${reasonOf(error)}`;
+      : `the session log cannot be kept: ${messageOf(error)}`;
   }
   rmSync(beside, { recursive: true, force: true });
   return `the session log is kept in ${onDisk}`;

@@ -1,8 +1,9 @@
 import { renameSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { messageOf } from '@limpet/core';
 import { bytesOfLogs, copyLogs, logFormat } from '@limpet/session-log';
 import type { SaveOutcome } from '../base/events.ts';
-import { namesIn, reasonOf, replaceFile, syncFolder, syncTree } from '../base/files.ts';
+import { namesIn, replaceFile, syncFolder, syncTree } from '../base/files.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import { ViewHistory } from '../run-directory/view-history.ts';
 import { type LogFolder, logsIn, removeLogFolder, setAsideLogFolder } from './log-folder.ts';
@@ -84,6 +85,6 @@ export async function saveLog(
     return { sessions, unsaved: report.unreadable, why, ms: ms(), ...(isInMemory(run.path) && { isInMemory: true }) };
   } catch (error) {
     removeSavedFiles(run.saved, []);
-    return { sessions: 0, unsaved: sessions, why: reasonOf(error), ms: ms(), keptIn: path };
+    return { sessions: 0, unsaved: sessions, why: messageOf(error), ms: ms(), keptIn: path };
   }
 }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { existsSync, readSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { compareViews, type ViewNumber } from '@limpet/core';
+import { compareViews, messageOf, type ViewNumber } from '@limpet/core';
 import {
   isSessionFileName,
   logFormat,
@@ -11,7 +11,7 @@ import {
 } from '@limpet/session-log';
 import { openDescriptor } from '@limpet/system';
 import type { ClusterEvent } from '../base/events.ts';
-import { namesIn, readJson, reasonOf } from '../base/files.ts';
+import { namesIn, readJson } from '../base/files.ts';
 import { logsIn } from './log-folder.ts';
 
 /** `manifest.json` of a saved log. The header of a session file of contract 1 has the same fields. */
@@ -104,7 +104,7 @@ function readHeader(path: string): ParsedHeader {
     const buffer = Buffer.alloc(sessionFileHeaderBytes);
     return parseSessionFileHeader(buffer.subarray(0, readSync(file.fd, buffer, 0, buffer.length, 0)));
   } catch (error) {
-    return { kind: 'damaged', why: reasonOf(error) };
+    return { kind: 'damaged', why: messageOf(error) };
   }
 }
 

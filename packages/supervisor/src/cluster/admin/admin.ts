@@ -3,9 +3,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { isIP } from 'node:net';
 import type { Config } from '@limpet/config';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, messageOf } from '@limpet/core';
 import type { Pace } from '@limpet/system';
-import { reasonOf } from '../../base/files.ts';
 import { isPortOverlapped, portError, urlOf } from '../../processes/bind-port.ts';
 import type { ProcessEnvironment } from '../../processes/environment.ts';
 import { ownFile } from '../../settings/releases.ts';
@@ -149,7 +148,7 @@ function refuse(res: ServerResponse, error: unknown): void {
   const known = error instanceof LimpetError ? error : null;
   if (known?.code === 'LIMPET_ADMIN_TOKEN') res.setHeader('www-authenticate', 'Bearer realm="limpet"');
   const code = known?.code ?? 'LIMPET_BAD_COMMAND';
-  sendJson(res, known?.status ?? 500, { code, message: reasonOf(error) });
+  sendJson(res, known?.status ?? 500, { code, message: messageOf(error) });
 }
 
 const sendJson = (res: ServerResponse, code: number, body: unknown): void =>

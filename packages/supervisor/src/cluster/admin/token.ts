@@ -1,7 +1,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { attempt, LimpetError } from '@limpet/core';
-import { reasonOf } from '../../base/files.ts';
+import { attempt, LimpetError, messageOf } from '@limpet/core';
 import { runDirectoryAt } from '../../run-directory/run-directory.ts';
 import { readPrivately, writeNewSecret } from '../../settings/keys.ts';
 
@@ -57,7 +56,7 @@ export function loadToken(path: string): string {
   try {
     if (!existsSync(path)) writeNewSecret(path);
   } catch (error) {
-    throw refusalOf(path, `it cannot be created (${reasonOf(error)})`);
+    throw refusalOf(path, `it cannot be created (${messageOf(error)})`);
   }
   return readToken(path);
 }

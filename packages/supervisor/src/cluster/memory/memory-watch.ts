@@ -1,6 +1,6 @@
 import { formatSize } from '@limpet/config';
+import { messageOf } from '@limpet/core';
 import type { JobStatus } from '../../base/api-types.ts';
-import { reasonOf } from '../../base/files.ts';
 import type { ClusterWith } from '../context.ts';
 import { renewNode } from '../operations.ts';
 import { collectReports, type ReportContext } from '../reports.ts';
@@ -76,7 +76,7 @@ export async function checkMemory(target: MemoryTarget, limit: MemoryLimit): Pro
   try {
     target.restart(id, isJob(id), `${what}: it is ${isJob(id) ? '' : 'drained and '}restarted`);
   } catch (error) {
-    target.warn(`${id} was not restarted: ${reasonOf(error)}`);
+    target.warn(`${id} was not restarted: ${messageOf(error)}`);
   }
 }
 

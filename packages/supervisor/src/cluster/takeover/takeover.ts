@@ -1,6 +1,5 @@
-import { hasMember, LimpetError, parseNodeId, type View } from '@limpet/core';
+import { hasMember, LimpetError, messageOf, parseNodeId, type View } from '@limpet/core';
 import type { ControlMessage, ControlPeer, Hello } from '../../base/control-server.ts';
-import { reasonOf } from '../../base/files.ts';
 import { defer } from '../../base/waiting.ts';
 import { RunningChild, stopProcesses } from '../../processes/running-child.ts';
 import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/takeover.ts';
@@ -148,7 +147,7 @@ function claimSessionLog({ run, sessionLog, warn }: TakeoverContext): void {
     if (readCurrent(run) !== sessionLog.path) writeCurrent(run, sessionLog.path);
     sessionLog.claim();
   } catch (error) {
-    warn(`the settings of the session log ${sessionLog.path} cannot be written: ${reasonOf(error)}`);
+    warn(`the settings of the session log ${sessionLog.path} cannot be written: ${messageOf(error)}`);
   }
 }
 

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failureTime, verdicts } from '@limpet/core';
+import { failureTime, messageOf, verdicts } from '@limpet/core';
 import { type Audience, badCommand, ownReason, type Reason } from '../../base/events.ts';
-import { reasonOf } from '../../base/files.ts';
 import type { RunningChild } from '../../processes/running-child.ts';
 import { operationTickMs } from '../../rules/operations/machine.ts';
 import { describeRuntime, ownRuntime } from '../../run-directory/process-table.ts';
@@ -85,7 +84,7 @@ export function beginUpgrade(cluster: ReplacementContext): void {
   const old = [...cluster.balancers.processes, ...cluster.workers.processes];
   const finish = (): void => enter('done', `all processes run ${to}`);
   void replaceAll(cluster, enter)
-    .catch((error: unknown) => ownReason(reasonOf(error)))
+    .catch((error: unknown) => ownReason(messageOf(error)))
     .then((failure) => {
       if (isStopping(cluster) || cluster.upgrade === null) return;
       if (failure === null) return finish();

@@ -1,6 +1,6 @@
 import type { Config } from '@limpet/config';
+import { messageOf } from '@limpet/core';
 import { because, type ClusterEvent, kindOfError, ownReason, type Reason } from '../../base/events.ts';
-import { reasonOf } from '../../base/files.ts';
 
 /** The lines of output that wait for the command to fetch them. */
 const unreadLinesMax = 200;
@@ -45,7 +45,7 @@ export class ClusterUnderTest {
       this.#url = cluster.url;
       return cluster;
     } catch (error) {
-      this.#fail(ownReason(`it does not start: ${reasonOf(error)}`));
+      this.#fail(ownReason(`it does not start: ${messageOf(error)}`));
       return null;
     }
   }

@@ -1,9 +1,8 @@
 import { cpSync, existsSync, mkdirSync } from 'node:fs';
 import type { Config } from '@limpet/config';
-import { assert } from '@limpet/core';
+import { assert, messageOf } from '@limpet/core';
 import { type AppVersion, nodesOf } from '../../base/desired-state.ts';
 import { badCommand, ownReason } from '../../base/events.ts';
-import { reasonOf } from '../../base/files.ts';
 import { removeTestCluster } from '../../run-directory/remove-test-cluster.ts';
 import { runDirectoryAt } from '../../run-directory/run-directory.ts';
 import { ownFile, programOf, readOwnVariables } from '../../settings/releases.ts';
@@ -83,7 +82,7 @@ export async function endTest(
   test: ClusterUnderTest,
   commandFailure: string | null,
 ): Promise<TestProgress> {
-  await test.stop().catch((error) => cluster.warn(`the tested version did not stop cleanly: ${reasonOf(error)}`));
+  await test.stop().catch((error) => cluster.warn(`the tested version did not stop cleanly: ${messageOf(error)}`));
   const failure = test.failure ?? (commandFailure === null ? null : ownReason(commandFailure));
   if (cluster.test === test) {
     cluster.test = null;
