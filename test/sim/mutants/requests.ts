@@ -20,7 +20,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a request that has run is answered 421',
     rule: 'admission',
-    file: 'packages/worker/dist/admission/gate.js',
+    file: 'packages/worker/dist/admission/release-decision.js',
     find: "status: verdict.why === 'deadline' ? 504 : 502, verdict: 'unknown'",
     replace: "status: 421, verdict: 'not-executed'",
     why: 'It is sent again as if nothing had happened.',
