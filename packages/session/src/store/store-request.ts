@@ -207,6 +207,31 @@ export class StoreRequest implements Participant, Caller {
     return this.#phase === 'sending';
   }
 
+  /** The store's middleware runs and has no session yet, so the next `get` is the middleware's. */
+  get isAboutToOpen(): boolean {
+    return this.owner !== null && this.current === null && !this.isSending;
+  }
+
+  /** The app has begun or ended its response, or the request is over. */
+  get hasResponded(): boolean {
+    return this.isSending || this.res.writableEnded || this.context.isOver === true;
+  }
+
+  /** Remembers a read if it is one of the request's own session. */
+  noteRead(base: Base, mark: SessionHandle['mark']): void {
+    const own = this.current;
+    if (own?.id !== base.id || own.isGenerated) return;
+    // The middleware's present object belongs to the read before this one.
+    this.keepBase();
+    this.lastRead = base;
+    own.readMark = mark;
+  }
+
+  /** The latest read, if `session` is the middleware's object and was made from that read. */
+  lastReadOf(session: unknown): Base | null {
+    return this.lastRead === baseOf(session) && this.owner?.session === session ? this.lastRead : null;
+  }
+
   /** `id` is null for all sessions. */
   destroyed(id: SessionId | null): void {
     this.#destroyed.push(id);
