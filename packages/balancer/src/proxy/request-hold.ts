@@ -21,7 +21,7 @@ export class RequestHold {
   /** It is let in with others that have waited for a start. A worker reads new connections in their order, and open ones in any. */
   needsNewConnection = false;
   /** Set once it has passed the `StartGate`. */
-  pass: GatePass | null = null;
+  leaveStartGate: GatePass | null = null;
   readonly #cluster: ClusterState;
   readonly #request: ProxyRequest;
   /** The number of attempts that had run when the request last waited for a start. */
@@ -44,9 +44,9 @@ export class RequestHold {
       else if (isInTurn) break;
       else {
         await inArrivalOrder(request.receivedMs);
-        this.pass?.(null);
+        this.leaveStartGate?.(null);
         this.needsNewConnection = this.hasLackedWorker || cluster.startGate?.hasWaiting === true;
-        this.pass = (await cluster.startGate?.enter(request.receivedMs)) ?? null;
+        this.leaveStartGate = (await cluster.startGate?.enter(request.receivedMs)) ?? null;
         // A callback for each request, because undici, which sends uploads, connects some promises later than the pool does.
         if (this.needsNewConnection) await nextTurn();
         isInTurn = true;

@@ -254,12 +254,15 @@ export class PrimarySessions {
     return this.#tryAppend(session, old, { ...asked, response: null }, true, origin);
   }
 
-  /** Checks the commit, makes room, writes it, and only then applies it in memory. `isEnd`: it may use the room that is kept for sign-outs. */
+  /**
+   * Checks the commit, makes room, writes it, and only then applies it in memory. `usesReserve`: it is or may be a sign-out, and may use the
+   * room that is kept for those.
+   */
   #tryAppend(
     session: LiveSession,
     old: LiveSession | null,
     asked: Commit,
-    isEnd: boolean,
+    usesReserve: boolean,
     { endedBytes, isProvisional = false }: SessionOrigin,
   ): Verdict {
     const { log, bounds } = this.#options;
@@ -271,18 +274,25 @@ export class PrimarySessions {
     const commit = inheritResponses(asked, replaced);
     // Versions go on after a tombstone, so that this one is the newest in every log and cache.
     const tombstone = commit.create === null ? null : log.find(id);
-    const previous = tombstone === null ? record : { mark: { ...noMark, version: tombstone.version } };
-    const mark = this.#writer.nextStamp(previous);
+    const mark = this.#writer.nextStamp(
+      tombstone === null ? record : { mark: { ...noMark, version: tombstone.version } },
+    );
     const keptFrom = logKeptFrom(record, running, commit.at, logKeptMs(this.#options));
 
     const sizes = measureCommit(record, replaced, commit, asked.kept.length, endedBytes);
     const { bytes, size, growth, isNew } = sizes;
     // A sign-out does not copy its session first: that could use up the reserve of a full log.
-    if (!isEnd && !this.#prepareRoom(session, sizes)) return unwritable;
+    if (!usesReserve) {
+      this.#makeRoom(session, sizes);
+      // This copies the session into this worker's log, and clears `needsWholeWrite`.
+      if (!this.#writer.writeWholeIfNeeded(session)) return unwritable;
+    }
+    // False only for a sign-out that has skipped the copy, and for a session that follows a tombstone.
+    const isChangeEnough = !session.needsWholeWrite && tombstone === null;
 
+    // A whole entry is made by running these on a copy. They run on the records themselves only after the write.
     const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
     const replace = (to: WorkingRecord) => markReplaced(to, this.#writer.nextStamp(to), commit, keptFrom, bounds);
-    const isChangeEnough = !session.needsWholeWrite && tombstone === null;
     const entries: RecordInput[] = [
       isChangeEnough
         ? { kind: 'change', id, change: { mark, commit, keptFrom }, bytes, size, isProvisional: isNew && isProvisional }
@@ -290,7 +300,7 @@ export class PrimarySessions {
     ];
     // One append, so that a crash leaves exactly one of the two ids valid.
     if (replaced !== null) entries.push(wholeAfter(replaced, replace));
-    const priority = this.#priorityOf(isEnd, isNew);
+    const priority = this.#priorityOf(usesReserve, isNew);
 
     // The write itself. From here on the change survives the death of this worker.
     if (!log.write(entries, priority, growth)) return unwritable;
@@ -302,16 +312,15 @@ export class PrimarySessions {
     return safe;
   }
 
-  /** Makes room for a commit, and copies its session into this worker's log. Returns false if that is full. */
-  #prepareRoom(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): boolean {
+  /** For a commit, and for the copy of its session that may have to come first. */
+  #makeRoom(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): void {
     const copyBytes = session.needsWholeWrite ? estimateSize(session.record) : 0;
     const { makeRoom } = this.#options;
     makeRoom(isNew ? 'new' : 'change', size + changeBytesMargin + responseBytes + copyBytes, growth);
-    return this.#writer.writeWholeIfNeeded(session);
   }
 
-  #priorityOf(isEnd: boolean, isNew: boolean): WritePriority {
-    if (isEnd) return 'end';
+  #priorityOf(usesReserve: boolean, isNew: boolean): WritePriority {
+    if (usesReserve) return 'end';
     // The sessions that could make room may be in use, or not in this log yet. Later commits make up for it.
     return isNew && !this.#options.log.hasEvictable ? 'new' : 'change';
   }
