@@ -282,41 +282,47 @@ export class PrimarySessions {
     const sizes = measureCommit(record, replaced, commit, asked.kept.length, endedBytes);
     const { bytes, size, growth, isNew } = sizes;
     // A sign-out does not copy its session first: that could use up the reserve of a full log.
-    if (!usesReserve) {
-      this.#makeRoom(session, sizes);
-      // This copies the session into this worker's log, and clears `needsWholeWrite`.
-      if (!this.#writer.writeWholeIfNeeded(session)) return unwritable;
-    }
-    // False only for a sign-out that has skipped the copy, and for a session that follows a tombstone.
-    const isChangeEnough = !session.needsWholeWrite && tombstone === null;
+    if (!usesReserve && !this.#prepareLog(session, sizes)) return unwritable;
 
-    // A whole entry is made by running these on a copy. They run on the records themselves only after the write.
+    // A change is enough if it has a record to build on. Only a sign-out may still lack one, or a session that follows a tombstone.
+    const isChangeEnough = !session.needsWholeWrite && tombstone === null;
     const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
-    const replace = (to: WorkingRecord) => markReplaced(to, this.#writer.nextStamp(to), commit, keptFrom, bounds);
     const entries: RecordInput[] = [
       isChangeEnough
         ? { kind: 'change', id, change: { mark, commit, keptFrom }, bytes, size, isProvisional: isNew && isProvisional }
         : wholeAfter(record, apply),
     ];
-    // One append, so that a crash leaves exactly one of the two ids valid.
-    if (replaced !== null) entries.push(wholeAfter(replaced, replace));
+    // In the same append, so that a crash leaves exactly one of the two ids valid.
+    const ending = replaced === null ? null : this.#planEnding(replaced, commit, keptFrom);
+    if (ending !== null) entries.push(ending.entry);
     const priority = this.#priorityOf(usesReserve, isNew);
 
     // The write itself. From here on the change survives the death of this worker.
     if (!log.write(entries, priority, growth)) return unwritable;
 
     apply(record);
-    if (replaced !== null) replace(replaced);
+    ending?.apply();
     this.#onAppended(session, commit, sizes);
     if (old !== null) this.#options.renewed(id);
     return safe;
   }
 
-  /** For a commit, and for the copy of its session that may have to come first. */
-  #makeRoom(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): void {
+  /** The tombstone of the session that a commit replaces, and the step that applies the same to its record once that is written. */
+  #planEnding(replaced: WorkingRecord, commit: Commit, keptFrom: number): { entry: RecordInput; apply(): void } {
+    const mark = this.#writer.nextStamp(replaced);
+    const end = (to: WorkingRecord) => markReplaced(to, mark, commit, keptFrom, this.#options.bounds);
+    return { entry: wholeAfter(replaced, end), apply: () => end(replaced) };
+  }
+
+  /**
+   * Makes room for a commit, and gives this worker's log a record of the session, which clears `needsWholeWrite`. Returns false if the log is
+   * full. The session keeps its version and size, and making room evicts no session that a request is using.
+   */
+  #prepareLog(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): boolean {
     const copyBytes = session.needsWholeWrite ? estimateSize(session.record) : 0;
     const { makeRoom } = this.#options;
     makeRoom(isNew ? 'new' : 'change', size + changeBytesMargin + responseBytes + copyBytes, growth);
+    return this.#writer.writeWholeIfNeeded(session);
   }
 
   #priorityOf(usesReserve: boolean, isNew: boolean): WritePriority {
