@@ -21,7 +21,7 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'a change is logged after its response',
     rule: 'log before response',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/commit-appender.js',
     find: '!log.write(entries, priority, growth)',
     replace: '!setTimeout(() => log.write(entries, priority, growth), 1)',
     why: 'A kill in between loses it.',
@@ -29,7 +29,7 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'a failed write is acknowledged',
     rule: 'log before response',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/commit-appender.js',
     find: '!log.write(entries, priority, growth)',
     replace: 'log.write(entries, priority, growth) === null',
     why: 'A full log loses changes.',

@@ -1,52 +1,31 @@
 import {
-  applyCommit,
   applyRetention,
   type Commit,
   copyRequestLog,
-  decideCommit,
   emptyRecord,
   idleTimeoutAttribute,
-  inheritResponses,
   LimpetError,
-  logKeptFrom,
-  logKeptMs,
-  markReplaced,
-  noMark,
   numberOf,
   type RequestId,
   type SessionId,
-  snapshot,
   TransientMap,
   touch,
   touchGraceMs,
   type View,
   type ViewNumber,
   type WorkingRecord,
-  type WritePriority,
-  workingRecord,
 } from '@limpet/core';
-import { safe, unwritable, type Verdict } from '@limpet/session';
-import { estimateSize, type RecordInput } from '../files/entries.ts';
+import type { Verdict } from '@limpet/session';
 import type { IndexEntry } from '../files/index-rows.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import { decideRetention } from '../rules/retention.ts';
-import { maySignOut } from '../rules/sign-out.ts';
 import { cachedPerTurn } from './background-limits.ts';
-import { type CommitSizes, measureCommit } from './commit-sizes.ts';
+import { CommitAppender, type SessionOrigin } from './commit-appender.ts';
+import type { CommitSizes } from './commit-sizes.ts';
 import type { LogEngineOptions, PrimaryHooks } from './engine-options.ts';
 import { CacheQuota, endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 import type { SessionWriter } from './session-writer.ts';
 
-/** What is known of a session that a commit creates. */
-interface SessionOrigin {
-  /** The size of a session that it replaces, and that has ended already. */
-  readonly endedBytes?: number | undefined;
-  /** As in `CommitInput`. */
-  readonly isProvisional?: boolean | undefined;
-}
-
-/** A change may be this much larger than the whole session that it results in. */
-const changeBytesMargin = 1_024;
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
 
@@ -55,7 +34,7 @@ const rotateEveryMs = 30_000;
  * from another worker's log before it changes that session. An ended session leaves a record called its _tombstone_. All writes to the log
  * are synchronous. `LiveSession` explains each field of a cached session.
  *
- * `SessionWriter` makes the writes that are no commits, `SessionUses` records uses, and `SessionUpkeep` expires and evicts sessions.
+ * `CommitAppender` writes commits, `SessionWriter` makes all other writes, `SessionUses` records uses, and `SessionUpkeep` expires and evicts sessions.
  */
 export class PrimarySessions {
   readonly live = new LiveSessions();
@@ -64,6 +43,7 @@ export class PrimarySessions {
   readonly #options: LogEngineOptions & PrimaryHooks;
   readonly #ownership: Ownership;
   readonly #writer: SessionWriter;
+  readonly #appender: CommitAppender;
   readonly #quota = new CacheQuota();
   #rotatedAtMs = 0;
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
@@ -75,6 +55,7 @@ export class PrimarySessions {
     this.#options = options;
     this.#ownership = ownership;
     this.#writer = writer;
+    this.#appender = new CommitAppender(options, writer, this.#onAppended.bind(this));
   }
 
   // ——— Finding and caching sessions ———
@@ -110,7 +91,7 @@ export class PrimarySessions {
     if (permission === 'wait' || isHeldUp) return 'wait';
     const session = this.load(id);
     if (session === null) return 'missing';
-    // Right after `load`, the only reason for a whole write is that another worker's log has the session.
+    // After `load`, this means that another worker's log has the session, or rarely that `endIfLost` could not write its tombstone.
     if (session.needsWholeWrite) claimed();
     return session === known ? session : this.#add(session, this.#renewQuota().admitsLoaded());
   }
@@ -245,90 +226,10 @@ export class PrimarySessions {
   }
 
   /** `old` is the session that this one replaces. The record changes only after the log has taken the commit. */
-  append(session: LiveSession, old: LiveSession | null, asked: Commit, origin: SessionOrigin = {}): Verdict {
-    const verdict = this.#tryAppend(session, old, asked, asked.destroy, origin);
-    if (verdict.kind !== 'unwritable') return verdict;
-    // The log has refused it. A change that may be a sign-out gets a second try, with the room that is kept for those.
-    if (!maySignOut(asked, session.record.attributes, old?.record.attributes ?? null)) return verdict;
-    // The reserve is small, so the response is not stored for a retry.
-    return this.#tryAppend(session, old, { ...asked, response: null }, true, origin);
-  }
-
-  /**
-   * Checks the commit, makes room, writes it, and only then applies it in memory. `usesReserve`: it is or may be a sign-out, and may use the
-   * room that is kept for those.
-   */
-  #tryAppend(
-    session: LiveSession,
-    old: LiveSession | null,
-    asked: Commit,
-    usesReserve: boolean,
-    { endedBytes, isProvisional = false }: SessionOrigin,
-  ): Verdict {
-    const { log, bounds } = this.#options;
-    const { record, running } = session;
-    const { id } = record;
-    const replaced = old?.record ?? null;
-    const verdict = decideCommit(record, replaced, asked);
-    if (verdict.kind !== 'safe') return verdict;
-    const commit = inheritResponses(asked, replaced);
-    // Versions go on after a tombstone, so that this one is the newest in every log and cache.
-    const tombstone = commit.create === null ? null : log.find(id);
-    const mark = this.#writer.nextStamp(
-      tombstone === null ? record : { mark: { ...noMark, version: tombstone.version } },
-    );
-    const keptFrom = logKeptFrom(record, running, commit.at, logKeptMs(this.#options));
-
-    const sizes = measureCommit(record, replaced, commit, asked.kept.length, endedBytes);
-    const { bytes, size, growth, isNew } = sizes;
-    // A sign-out does not copy its session first: that could use up the reserve of a full log.
-    if (!usesReserve && !this.#prepareLog(session, sizes)) return unwritable;
-
-    // A change is enough if it has a record to build on. Only a sign-out may still lack one, or a session that follows a tombstone.
-    const isChangeEnough = !session.needsWholeWrite && tombstone === null;
-    const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
-    const entries: RecordInput[] = [
-      isChangeEnough
-        ? { kind: 'change', id, change: { mark, commit, keptFrom }, bytes, size, isProvisional: isNew && isProvisional }
-        : wholeAfter(record, apply),
-    ];
-    // In the same append, so that a crash leaves exactly one of the two ids valid.
-    const ending = replaced === null ? null : this.#planEnding(replaced, commit, keptFrom);
-    if (ending !== null) entries.push(ending.entry);
-    const priority = this.#priorityOf(usesReserve, isNew);
-
-    // The write itself. From here on the change survives the death of this worker.
-    if (!log.write(entries, priority, growth)) return unwritable;
-
-    apply(record);
-    ending?.apply();
-    this.#onAppended(session, commit, sizes);
-    if (old !== null) this.#options.renewed(id);
-    return safe;
-  }
-
-  /** The tombstone of the session that a commit replaces, and the step that applies the same to its record once that is written. */
-  #planEnding(replaced: WorkingRecord, commit: Commit, keptFrom: number): { entry: RecordInput; apply(): void } {
-    const mark = this.#writer.nextStamp(replaced);
-    const end = (to: WorkingRecord) => markReplaced(to, mark, commit, keptFrom, this.#options.bounds);
-    return { entry: wholeAfter(replaced, end), apply: () => end(replaced) };
-  }
-
-  /**
-   * Makes room for a commit, and gives this worker's log a record of the session, which clears `needsWholeWrite`. Returns false if the log is
-   * full. The session keeps its version and size, and making room evicts no session that a request is using.
-   */
-  #prepareLog(session: LiveSession, { size, growth, responseBytes, isNew }: CommitSizes): boolean {
-    const copyBytes = session.needsWholeWrite ? estimateSize(session.record) : 0;
-    const { makeRoom } = this.#options;
-    makeRoom(isNew ? 'new' : 'change', size + changeBytesMargin + responseBytes + copyBytes, growth);
-    return this.#writer.writeWholeIfNeeded(session);
-  }
-
-  #priorityOf(usesReserve: boolean, isNew: boolean): WritePriority {
-    if (usesReserve) return 'end';
-    // The sessions that could make room may be in use, or not in this log yet. Later commits make up for it.
-    return isNew && !this.#options.log.hasEvictable ? 'new' : 'change';
+  append(session: LiveSession, old: LiveSession | null, commit: Commit, origin: SessionOrigin = {}): Verdict {
+    const verdict = this.#appender.append(session, old?.record ?? null, commit, origin);
+    if (verdict.kind === 'safe' && old !== null) this.#options.renewed(session.record.id);
+    return verdict;
   }
 
   /** Brings the cache up to date with a commit that the log has taken. */
@@ -348,10 +249,3 @@ export class PrimarySessions {
 /** A transient session leaves with its last request, unless the cache has something of it that this worker's log lacks. */
 const mayLeaveCache = ({ isTransient, needsWholeWrite, taken, record }: LiveSession): boolean =>
   isTransient && !needsWholeWrite && taken === null && record.responseBytes === 0;
-
-/** The whole record as it will be after `change`, which is applied to a copy. */
-function wholeAfter(record: WorkingRecord, change: (copy: WorkingRecord) => void): RecordInput {
-  const copy = workingRecord(record);
-  change(copy);
-  return { kind: 'whole', record: snapshot(copy) };
-}
