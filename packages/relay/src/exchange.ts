@@ -189,6 +189,8 @@ export class Exchange implements ResponseHandler, UnsentRequest {
   /** A write that has arrived whole still goes to the command, as it does to a loaded app. */
   #onClientLeft(): void {
     this.#hasClientLeft = true;
+    // No 'drain' will come any more, so a paused response would block the command for ever.
+    this.#controller?.resume();
     if (this.#isRepeatable || !this.#req.complete) this.#drop();
     else if (this.#controller !== null) this.#hangUp();
   }

@@ -310,6 +310,22 @@ describe('a response', () => {
     expect((await buffer(response)).length).toBe(bytes);
   });
 
+  test.each(['GET', 'POST'])(
+    'to a %s ends at the command when a client leaves that has not read it',
+    async (method) => {
+      // As a blocking server does, it ignores a half-close and goes on writing.
+      const command = createTcpServer({ allowHalfOpen: true });
+      const { open } = await relayTo(command);
+      const sent = open({ method }).end();
+      const socket: Socket = (await once(command, 'connection'))[0];
+      await once(socket, 'data');
+      socket.write(`HTTP/1.1 200 OK\r\nContent-Length: ${unboundedBytes}\r\n\r\n`);
+      const [[response]] = await Promise.all([once(sent, 'response'), fillUp(socket)]);
+      response.destroy();
+      await expect.poll(() => socket.destroyed).toBe(true);
+    },
+  );
+
   test('begins with its head, and ends at the command when its client leaves', async () => {
     const command = createServer((_, res) => res.writeHead(200).flushHeaders());
     const { open } = await relayTo(command);
