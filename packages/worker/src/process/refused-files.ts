@@ -1,8 +1,7 @@
 import fs from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
-import { attempt, printable, shellWord } from '@limpet/core';
+import { printable, shellWord } from '@limpet/core';
 import { warnOnce } from '@limpet/session';
-import type { Readiness } from '../listen/readiness.ts';
 import { onFileCall } from './file-calls.ts';
 
 /** Streams and most other functions of `node:fs` call one of these. */
@@ -17,27 +16,14 @@ function isDenied(path: string): boolean {
   }
 }
 
-/** Whether the file has the mode that `limpet service install` recorded when it closed the file to other users. */
-const isClosedByInstall = (service: string, file: string, path: string): boolean =>
-  attempt(() => {
-    const modes = JSON.parse(fs.readFileSync(`/var/lib/${service}/closed.json`, 'utf8'));
-    return modes[file] === (fs.statSync(path).mode & 0o7777);
-  }, false);
-
-function report(service: string, folder: string, readiness: Readiness, error: unknown): void {
+function report(service: string, folder: string, error: unknown): void {
   const { code, syscall, path, dest = path } = Object(error) as NodeJS.ErrnoException & { dest?: string };
   if ((code !== 'EACCES' && code !== 'EROFS') || typeof dest !== 'string') return;
   const file = relative(folder, resolve(dest));
   if (file.split(sep)[0] === '..') return;
   const install = `limpet service install --name ${service}`;
   if (isDenied(dest)) {
-    const text = printable(`the app may not read ${file}. To allow it, run as root: ${install}`);
-    // `sed -i` keeps a file's mode, but not the group that the install gave it. The app would start with its fallback secrets.
-    if (!readiness.isReady && isClosedByInstall(service, file, dest)) {
-      process.stderr.write(`LIMPET_FILE_CLOSED: ${text}\n`);
-      process.exit(1);
-    }
-    warnOnce('LIMPET_FILE_CLOSED', text);
+    warnOnce('LIMPET_FILE_CLOSED', printable(`the app may not read ${file}. To allow it, run as root: ${install}`));
     return;
   }
   const wanted = syscall === 'mkdir' || dirname(file) === '.' ? file : dirname(file);
@@ -46,6 +32,6 @@ function report(service: string, folder: string, readiness: Readiness, error: un
 }
 
 /** Warns with the remedy when the system first refuses the app a file in its folder. Many packages, such as dotenv, hide that error. */
-export function reportRefusedFiles(service: string, folder: string, readiness: Readiness): void {
-  for (const name of watched) onFileCall(name, () => (error) => report(service, folder, readiness, error));
+export function reportRefusedFiles(service: string, folder: string): void {
+  for (const name of watched) onFileCall(name, () => (error) => report(service, folder, error));
 }
