@@ -54,7 +54,9 @@ async function open(
 
 test('says at the start how many connections fit, and by which limit, if there are too few file descriptors', () => {
   const said = cluster.events.filter(({ event }) => event === 'warning').map(({ message }) => message);
-  expect(said).toEqual([expect.stringMatching(/takes 136 connections .*--connections.* 400 files .*ulimit -n/)]);
+  expect(said).toEqual([
+    expect.stringMatching(/accepts 136 client connections.*--connections.* 400 files .*ulimit -n/),
+  ]);
 });
 
 test('keeps the node and the sessions of an app that uses up its file descriptors for two seconds', async () => {

@@ -8,7 +8,7 @@ const { writeSync, closeSync, unlinkSync, readFileSync } = fs;
 const methods = {
   append: '.commit',
   compaction: '.compact',
-  takeover: '#copyToOwnLog',
+  takeover: '.writeWholeIfNeeded',
   release: '.publish',
   deletion: '.freeBelow',
 };
