@@ -17,6 +17,9 @@ export interface Part {
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
+/** Each process would otherwise compile Limpet and its app anew, for a cache in its own run directory. `npm test` covers that default. */
+const sharedCompileCache = 'NODE_COMPILE_CACHE="$PWD/$OUT/compile-cache"';
+
 const project = (name: string, about: string, needs: readonly Program[] = []): Part => ({
   about,
   command: `${vitest} --project ${name}`,
@@ -57,7 +60,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   more: {
     about: 'kills, stops, deploys, pushes, unchanged apps and Redis',
     // These tests often wait, so one file for each processor would leave the processors idle.
-    command: `${vitest} --project more --maxWorkers=${Math.min(4, 2 * availableParallelism())}`,
+    command: `${sharedCompileCache} ${vitest} --project more --maxWorkers=${Math.min(4, 2 * availableParallelism())}`,
     isVitest: true,
     needs: ['redis-server', 'memcached'],
   },
