@@ -144,6 +144,9 @@ const casesOf = (fixtures: readonly Fixture[], ...wanted: Place[]) =>
     places.filter((place) => wanted.includes(place)).map((place) => [release, place, storedBy(folder)] as const),
   );
 
+/** Each release that has stored a cluster has a killed one. Two nodes open that, to show that its cookies are routed. */
+const nodesFor = (place: Place): number => (place === 'killed' ? 2 : 1);
+
 async function expectOwnUsers(cluster: SpawnedCluster, stored: Stored, name: string): Promise<void> {
   const users: StoredUsers & { counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
   const ada = clientOf(cluster, users.ada);
@@ -167,7 +170,7 @@ describe("Limpet's own sessions", () => {
   test.each(casesOf(ownSessions, 'saved', 'killed'))('of %s open from a %s cluster', async (_, name, stored) => {
     const folder = folderOf(stored, name);
     if (name === 'killed') restoreLog(stored, folder);
-    const cluster = await startCluster({ folder, nodes: 2 });
+    const cluster = await startCluster({ folder, nodes: nodesFor(name) });
     const sessions = readJson(stored(name, 'cookies.json')).provisional ? 8 : 7;
     expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions, expired: 0, unverified: 0, missing: 0 });
     await expectOwnUsers(cluster, stored, name);
@@ -189,7 +192,7 @@ describe('adopted sessions', () => {
     const cluster = await startCluster({
       app,
       folder,
-      nodes: 2,
+      nodes: nodesFor(name),
       flags: name === 'redis' ? await restoreRedis(stored) : [],
     });
     if (name !== 'redis') expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ unverified: 0, missing: 0 });
