@@ -9,12 +9,6 @@ const redis = ideas.find(({ command }) => command.includes('redis://'))?.command
 const memcached = redis.replace('redis://', 'memcached://');
 
 describe('every page of the demo', () => {
-  test('opens with --store buddy', async () => {
-    const cluster = await startDemo('npm start -- --store buddy', 2);
-    await useEveryPage(cluster);
-    await run(cluster, 'npm stop');
-  });
-
   test('opens with --store memory', async () => {
     const cluster = await startDemo('npm start -- --store memory', 2);
     await useEveryPage(cluster, { survivesKill: false });

@@ -35,7 +35,7 @@ describe("the README's ideas", () => {
         const moved = (await Promise.all(users.map(findNode))).filter((node, at) => node !== before[at]);
         return [...new Set(moved)].sort().join() === 'n5,n6';
       },
-      { every: 500, what: 'users at both new nodes, and all others where they were' },
+      { what: 'users at both new nodes, and all others where they were' },
     );
 
     expect(await run(cluster, top)).toMatch(/attributes\n\w+ +n\d +[\d,]+ +summary /);
@@ -55,6 +55,12 @@ describe("the README's ideas", () => {
 });
 
 describe('every page of the demo', () => {
+  test('opens with --store buddy', async () => {
+    const cluster = await startDemo('npm start -- --store buddy', 2);
+    await useEveryPage(cluster);
+    await run(cluster, 'npm stop');
+  });
+
   test.skipIf(!hasProgram('redis-server'))('opens with its session in redis-server', async () => {
     const server = await startRedis();
     onTestFinished(() => server.stop());

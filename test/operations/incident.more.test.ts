@@ -1,22 +1,50 @@
-import { utimesSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
-import { endClusters } from '../support/cluster.ts';
+import {
+  endClusters,
+  type SpawnedCluster,
+  startCluster,
+  startClusterForFile,
+  temporaryFolder,
+} from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { operate } from '../support/operate.ts';
 import { waitUntil } from '../support/wait-until.ts';
-import { startReloadedApp } from './reloaded-app.ts';
 
-let site: Awaited<ReturnType<typeof startReloadedApp>>;
+const folder = temporaryFolder();
+function save(name: string, text: string): void {
+  mkdirSync(dirname(join(folder, name)), { recursive: true });
+  writeFileSync(join(folder, name), text);
+}
+
+let cluster: SpawnedCluster;
 beforeAll(async () => {
-  site = await startReloadedApp();
+  save('routes.mjs', "export default 'a';");
+  save('words.json', '"a"');
+  save('node_modules/library/index.js', "module.exports = 'a';");
+  save(
+    'app.mjs',
+    `import { createServer } from 'node:http';
+    import { createRequire } from 'node:module';
+    import library from 'library';
+    import routes from './routes.mjs';
+    const words = createRequire(import.meta.url)('./words.json');
+    createServer((req, res) => {
+      if (req.url === '/crash') throw new TypeError('no such order');
+      res.end(routes + words + library);
+    }).listen(process.env.PORT);`,
+  );
+  cluster = await startClusterForFile({ folder, app: 'app.mjs', nodes: 2 });
 });
 afterAll(endClusters);
 
+const served = async (): Promise<string> => (await fetchOnce(cluster.url)).body;
+const pids = async () => (await cluster.status()).nodes.map(({ pid }) => pid);
+
 describe('limpet reload', () => {
   test('restarts nothing if only a file has changed that the app has not loaded, and names limpet restart', async () => {
-    const { cluster, save, pids } = site;
     const before = await pids();
     save('unused.mjs', '');
     expect(await operate(cluster, 'reload')).toMatch(/nothing has changed\n.*limpet restart/);
@@ -28,7 +56,6 @@ describe('limpet reload', () => {
     ['words.json', '"new words"', 'new words'],
     ['node_modules/library/index.js', "module.exports = 'new library';", 'new library'],
   ])('returns when the new %s is served, even if that has an old date', async (name, text, body) => {
-    const { folder, cluster, save, served } = site;
     save(name, text);
     utimesSync(join(folder, name), 0, 0);
     expect(await operate(cluster, 'reload')).toContain(`${name} has changed`);
@@ -36,7 +63,6 @@ describe('limpet reload', () => {
   });
 
   test('fails while a node does not start, and succeeds when the missing file is there', async () => {
-    const { folder, cluster, save, served } = site;
     const [before, { nodes }] = [await served(), await cluster.settled()];
     save('routes.mjs', "export { default } from './later.mjs';");
     const failed = await runLimpet(['reload'], { folder });
@@ -48,11 +74,25 @@ describe('limpet reload', () => {
     expect(JSON.parse(await operate(cluster, 'reload', '--json')).differences).toMatchObject([{ option: 'code' }]);
     expect(await served()).toContain('found');
   });
+
+  test('restarts nothing after a rollback, names the commands that load the code on disk, and works again after a restart', async () => {
+    save('routes.mjs', "export default 'withdrawn';");
+    await operate(cluster, 'deploy', '--over', '0s', '--keep-old', '1h');
+    await operate(cluster, 'rollback');
+    await waitUntil(async () => (await cluster.status()).nodes.length === 2);
+    const before = await pids();
+    expect(await operate(cluster, 'reload')).toMatch(/routes\.mjs has changed.*limpet deploy or limpet restart/);
+    expect(await pids()).toEqual(before);
+
+    await operate(cluster, 'restart');
+    save('routes.mjs', "export default 'repaired';");
+    await operate(cluster, 'reload');
+    expect(await served()).toContain('repaired');
+  });
 });
 
 describe('limpet logs', () => {
   test("shows each operation that limpet start has printed, and a death after the app's last words", async () => {
-    const { cluster } = site;
     await operate(cluster, 'restart');
     await operate(cluster, 'deploy', '--over', '0s', '--name', 'logged');
     const { nodes } = await cluster.settled();
@@ -65,5 +105,20 @@ describe('limpet logs', () => {
     expect(lines.join('\n')).toMatch(
       new RegExp(`TypeError: no such order\n[^]*^(?:${nodes.map(({ id }) => id).join('|')}) died \\(exit 1\\)$`, 'm'),
     );
+  });
+
+  test('goes on in a new file when the old one is deleted, and shows time and level after the stop', async () => {
+    const app = join(folder, 'app.mjs');
+    const own = await startCluster({ app, nodes: 1 });
+    rmSync(join(own.runDir, 'logs', 'supervisor.log'));
+    await operate(own, 'kill', 'n1');
+    expect((await runLimpet(['start', app], { folder: own.folder })).code).toBe(1);
+    await own.stop();
+    const shown = await operate(own, 'logs', 'supervisor');
+    expect(shown).toMatch(
+      /^[\d-]{10} [\d:.]{12} warn {2}supervisor n\d died \(SIGKILL\)$[\s\S]*supervisor stopped after/m,
+    );
+    // The refused start was not this cluster's.
+    expect(shown).not.toContain('[LIMPET_');
   });
 });

@@ -1,25 +1,50 @@
 import { randomUUID } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { askCluster, type Status } from '@limpet/supervisor';
 import { expect, onTestFinished, test } from 'vitest';
 import { startRedis } from '../../../packages/session/testing/server.ts';
-import { counterApp, startCluster } from '../../support/cluster.ts';
+import {
+  counterApp,
+  type SpawnedCluster,
+  type SpawnedClusterOptions,
+  startCluster,
+  temporaryFolder,
+} from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { createUsers, startLoad } from '../../support/load/load.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
+import { checkAll, killSupervisor, startAgain } from '../../support/takeover.ts';
 import { statusEveryMs, waitUntil } from '../../support/wait-until.ts';
-import { beginUpgrade, expectOldWorkerUntilRepair, reach, statusOf } from './upgrade-steps.ts';
 
 /* The supervisor's half of `limpet upgrade`. These tests start the next supervisor in place of systemd; test/external/service has the whole command. */
 
 const nothingFailed = { failedReads: 0, failedWrites: 0, lost: 0, doubled: 0, refused: 0, notes: [] };
+const statusOf = ({ runDir }: SpawnedCluster): Promise<Status> => askCluster(runDir, 'status', null);
 const pidsIn = ({ nodes, balancers }: Status): readonly number[] =>
   [...nodes, ...balancers].map(({ pid }) => Number(pid));
+
+async function beginUpgrade(former: SpawnedCluster, options: SpawnedClusterOptions): Promise<SpawnedCluster> {
+  await killSupervisor(former);
+  const next = await startAgain(former, { ...options, waitReady: false });
+  await waitUntil(() => next.url !== '', { what: 'the takeover' });
+  await askCluster(next.runDir, 'upgrade', null);
+  return next;
+}
+
+/** Resolves when the upgrade is at this step, or has failed. */
+const reach = (cluster: SpawnedCluster, step: string): Promise<Status> =>
+  waitUntil(
+    async () => {
+      const status = await statusOf(cluster);
+      return status.upgrade?.step === step || status.upgrade?.failure !== undefined ? status : null;
+    },
+    { every: statusEveryMs, what: `the step ${step}` },
+  ) as Promise<Status>;
 
 test('the only balancer finishes a request beside its successor, also through a second upgrade, and nothing counts as a crash', async () => {
   // The request would not outlast a drain of its worker.
@@ -106,8 +131,55 @@ test('nobody is signed out whose session is in Redis', async () => {
   expect(await load.end()).toMatchObject(nothingFailed);
 });
 
-test('with one node, an app that no longer starts leaves an old worker serving, until it is repaired', () =>
-  expectOldWorkerUntilRepair(1));
+test.each([1, 2])(
+  'with %i nodes, an app that no longer starts leaves an old worker serving, until it is repaired',
+  async (nodes) => {
+    const folder = temporaryFolder();
+    const [app, broken] = [join(folder, 'app.mjs'), join(folder, 'broken')];
+    writeFileSync(
+      app,
+      `import { existsSync } from 'node:fs';
+    if (existsSync('broken')) throw new Error('built for another Node');
+    await import(${JSON.stringify(counterApp)});`,
+    );
+    const options = { app, nodes, folder };
+    const first = await startCluster(options);
+    const last = (await statusOf(first)).nodes.at(-1)?.pid;
+    const users = await createUsers(first.url, 10);
+    writeFileSync(broken, '');
+    const second = await beginUpgrade(first, options);
+    const failed = await reach(second, 'done');
+    expect(failed.upgrade).toMatchObject({
+      step: nodes === 1 ? 'trial' : 'workers',
+      failure: expect.stringContaining('Error: built for another Node'),
+    });
+    expect(JSON.stringify(await second.status())).not.toContain('built for another Node');
+    expect(failed.nodes.at(-1)).toMatchObject({ pid: last, health: 'alive' });
+    await checkAll(users);
+
+    rmSync(broken);
+    const done = await reach(await beginUpgrade(second, options), 'done');
+    expect([done.upgrade?.failure, done.ring.length, isRunning(Number(last))]).toEqual([undefined, nodes, false]);
+    await checkAll(users);
+  },
+);
+
+test('a restart during the trial of an upgrade is no fault of the app', async () => {
+  const folder = temporaryFolder();
+  const [app, slow] = [join(folder, 'app.mjs'), join(folder, 'slow')];
+  const waiting = `import { existsSync } from 'node:fs';
+    while (existsSync('slow')) await new Promise((resolve) => setTimeout(resolve, 20));
+    await import(${JSON.stringify(counterApp)});`;
+  writeFileSync(app, waiting);
+  const options = { app, nodes: 1, folder };
+  const first = await startCluster(options);
+  writeFileSync(slow, '');
+  const second = await beginUpgrade(first, options);
+  await reach(second, 'trial');
+  await askCluster(second.runDir, 'restart', {});
+  rmSync(slow);
+  expect((await reach(second, 'done')).upgrade?.failure).toBeUndefined();
+});
 
 test('the command names a stop and a start for a cluster that is no service, and the supervisor refuses during a canary', async () => {
   const cluster = await startCluster({ nodes: 2 });

@@ -10,9 +10,6 @@ import {
 import { type CommandResult, runLimpet } from '../../support/command.ts';
 import { hangMs } from '../../support/wait-until.ts';
 
-/** An app that responds with its pid. */
-export const serve = `require('node:http').createServer((req, res) => res.end(String(process.pid))).listen(process.env.PORT);`;
-
 /** A project whose `app.cjs` has this text, and finds the repository's packages. */
 export function folderWith(app: string): string {
   const folder = temporaryFolder();

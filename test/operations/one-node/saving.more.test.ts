@@ -1,11 +1,14 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client, fetchOnce } from '../../support/client.ts';
 import { killEveryProcess, movedTo, savedFiles } from '../../support/full-stop.ts';
 import { logsInSharedMemory } from '../../support/shared-memory.ts';
-import { waitUntil } from '../../support/wait-until.ts';
-import { command, folderWith, serve, startByDefault } from './app-folder.ts';
+import { killSupervisor } from '../../support/takeover.ts';
+import { spanOf, waitUntil } from '../../support/wait-until.ts';
+import { command, folderWith, startByDefault } from './app-folder.ts';
+
+const serve = `require('node:http').createServer((req, res) => res.end(String(process.pid))).listen(process.env.PORT);`;
 
 /** Its listener for SIGTERM signs all users out if there is a file `clear`. Otherwise it does nothing, and the app never exits. */
 const lingering = `const session = require('express-session');
@@ -46,6 +49,14 @@ test('a stop saves what the app changes of its sessions while it ends', async ()
   expect(next.events.map(({ event }) => event)).not.toContain('sessions-set-aside');
 });
 
+test('an app has more than two seconds to save, also in a stop without a supervisor', async () => {
+  const saving = `process.on('SIGTERM', () => setTimeout(() => process.exit(require('node:fs').writeFileSync('saved', '')), 2_500));`;
+  const cluster = await startByDefault(folderWith(serve + saving));
+  await killSupervisor(cluster);
+  expect((await command(cluster, 'stop')).code).toBe(0);
+  expect(existsSync(join(cluster.folder, 'saved'))).toBe(true);
+});
+
 test('an app that is still starting gets its signal at Ctrl-C, and a second Ctrl-C ends it at once', async () => {
   const migrating = `const { writeFileSync } = require('node:fs');
 process.on('SIGTERM', () => writeFileSync('signalled', ''));
@@ -59,6 +70,26 @@ setInterval(() => writeFileSync('migrating', ''), 20);`;
   cluster.supervisor.kill('SIGINT');
   expect(await cluster.ended()).toBe(130);
   expect(cluster.pids()).toEqual([]);
+});
+
+test('--watch restarts once, although the app saves through open() when it ends', async () => {
+  const saving = `process.on('SIGTERM', async () => {
+  const file = await require('node:fs/promises').open('db.json', 'w');
+  await file.writeFile(String(Date.now()));
+  process.exit();
+});`;
+  const folder = folderWith(serve + saving);
+  writeFileSync(join(folder, 'db.json'), '0');
+  const cluster = await startByDefault(folder, { flags: ['--preset', 'development'] });
+  const restarts = (): number => cluster.events.filter(({ change }) => change === 'restarted').length;
+  appendFileSync(join(folder, 'app.cjs'), '\n');
+  await waitUntil(() => restarts() === 1);
+  const { body: pid } = await fetchOnce(cluster.url);
+  expect(readFileSync(join(folder, 'db.json'), 'utf8')).not.toBe('0');
+  // As if the watch saw that save only after the new worker has started.
+  appendFileSync(join(folder, 'db.json'), '\n');
+  await spanOf(2_000);
+  expect([restarts(), (await fetchOnce(cluster.url)).body]).toEqual([1, pid]);
 });
 
 test('a restart and a reload leave the only node serving if the code has a typo', async () => {

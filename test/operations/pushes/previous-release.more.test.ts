@@ -1,9 +1,13 @@
+import { once } from 'node:events';
 import { readFileSync, realpathSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
-import { back, startSite, write } from './push-site.ts';
+import { startSite, write } from './push-site.ts';
+
+const back = ['rollback', '--previous'];
 
 describe('limpet rollback --previous', () => {
   test('deploys the release before the last push once, names its commit, and changes nothing if that does not start', async () => {
@@ -27,6 +31,26 @@ describe('limpet rollback --previous', () => {
       stdout: expect.stringContaining(`already rolled back: commit ${commit} (one) serves`),
     });
     expect([await served(), realpathSync(at('current'))]).toEqual(['one', one]);
+  });
+
+  test('returns to a kept version, skips a release that was rolled back, and keeps no node of the withdrawn one', async () => {
+    const { at, cluster, limpet, pushRelease, served } = await startSite(1, '--keep-old', '15m');
+    const one = realpathSync(at('current'));
+    await pushRelease('two');
+    await limpet('rollback');
+    await pushRelease('three');
+    expect((await limpet(...back)).stdout).toContain('v1 serves all users again');
+
+    await pushRelease('four');
+    await limpet('rollback');
+    expect((await limpet(...back)).stdout).toMatch(/^The last push is rolled back: .*\(one\) serves/);
+    expect(realpathSync(at('current'))).toBe(one);
+
+    await pushRelease('five');
+    expect((await limpet('deploy', '--over', '0s')).code).toBe(0);
+    expect((await limpet(...back)).code).toBe(0);
+    expect(await served()).toBe('one');
+    expect((await cluster.status()).versions).toHaveLength(1);
   });
 
   test('stops for data until that is shared or left, and with one node ends the old process first', async () => {
@@ -53,6 +77,22 @@ describe('limpet rollback --previous', () => {
     expect(await served()).toBe('four');
     for (const file of [at('current/db.json'), at('previous/orders.db'), join(three, 'my notes.txt')])
       expect(readFileSync(file, 'utf8')).toBe('newest');
+  });
+
+  test('waits for the lock of a push, and does not take back a release that has come meanwhile', async () => {
+    const { at, limpet, pushRelease, served } = await startSite(1);
+    await pushRelease('two');
+    const lock = createServer().listen(at('repo.git/limpet-push.sock'));
+    const rollback = limpet(...back);
+    const [waiting] = await once(lock, 'connection');
+    lock.close();
+    await pushRelease('three');
+    waiting.destroy();
+    expect(await rollback).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('(three) has become the current'),
+    });
+    expect(await served()).toBe('three');
   });
 
   test('says what to run instead without release folders', async () => {

@@ -8,12 +8,6 @@ import { runCommand } from '../../support/command.ts';
 
 export const limpet = join(repositoryRoot, 'bin/limpet.js');
 
-/** The words that roll back to the previous release. */
-export const back = ['rollback', '--previous'];
-
-/** What a push says if the site has no cluster. */
-export const installed = 'served from the next start';
-
 export function write(file: string, text: string): void {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);

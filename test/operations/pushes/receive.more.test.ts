@@ -1,9 +1,11 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { installed, makeSite, write } from './push-site.ts';
+import { makeSite, write } from './push-site.ts';
 
 /* Pushes to a site without a cluster, where each release is only installed. The test writes what an app would write. */
+
+const installed = 'served from the next start';
 
 describe('a push', () => {
   test('can be repeated after it has failed, and names the files that git does not bring', async () => {
@@ -40,6 +42,27 @@ describe('a push', () => {
     expect(later).not.toContain(withdrawn);
     write(at('current/.cache/orders.db'), 'written');
     expect(await push()).toMatch(/would lack or reset.*\n.* \.cache\/orders\.db/);
+  });
+
+  test('says which of two copies stays in use if a release that was rolled back has data too', async () => {
+    const { at, push, rollBack } = await makeSite();
+    await push();
+    await push();
+    write(at('current/notes.json'), 'newer');
+    await rollBack();
+    write(at('current/notes.json'), 'older');
+    expect(await push()).toContain('The release that serves has its own notes.json');
+  });
+
+  test('advises no command that would be refused, also after a forced push', async () => {
+    const { at, sh, push, leaveAsTold } = await makeSite();
+    await push();
+    for (const path of ['package.json', 'app.mjs', 'a\nb']) write(at(`current/${path}`), '{}');
+    const refusal = await sh('git commit -q --amend --allow-empty -m b && git push -f production main');
+    expect(refusal).toContain('cannot share app.mjs, package.json, which is code');
+    expect(refusal).toContain('cannot share a\\u000ab under that name');
+    expect(await leaveAsTold(refusal)).toContain(installed);
+    expect(readFileSync(at('leave.txt'), 'utf8')).toBe('app.mjs\npackage.json\n');
   });
 
   test('is no longer stopped by a change of the app that the owner has committed', async () => {

@@ -30,3 +30,12 @@ test('a push tests its release before the link points there, and the files of a 
   write(at('current/report.json'), 'from the app');
   expect(await pushRelease('four')).toMatch(/would lack or reset.*\n.* report\.json/);
 });
+
+test('a release that was rolled back stays withdrawn when the next push fails its test', async () => {
+  const { at, writeHook, pushRelease, limpet } = await startSite(2, '--keep-old', '10m');
+  await pushRelease('two');
+  expect((await limpet('rollback')).code).toBe(0);
+  writeHook('--test false');
+  expect(await pushRelease('three')).toContain('the test has failed');
+  expect(JSON.parse(readFileSync(at('.limpet/wishes.json'), 'utf8')).withdrawn).toBe(realpathSync(at('current')));
+});

@@ -2,7 +2,6 @@ import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startRedis, type TestServer } from '../../../../packages/session/testing/server.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../../../support/cluster.ts';
-import { testWithClockGap } from './clock-gap-model.ts';
 import { kinds } from './programs.ts';
 import { isSameAsUnderNode, numRuns, programsApp, startUnderNode } from './run-program.ts';
 
@@ -38,5 +37,3 @@ describe.each(['the session log', 'Redis'])('an adopted store on three nodes, in
     expect(kills).toBeGreaterThan(0);
   });
 });
-
-describe('on two nodes whose time of day has been set back', () => testWithClockGap(8, () => underNode));

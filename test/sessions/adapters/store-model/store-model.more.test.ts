@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { endClusters, startClusterForFile } from '../../../support/cluster.ts';
-import { testWithClockGap } from './clock-gap-model.ts';
+import { gapsInHours, startWithClockGap } from '../../clock-gap.ts';
 import { isFastify, kinds, type Operation, type Step } from './programs.ts';
 import { isSameAsUnderNode, numRuns, programsApp, type Site, startUnderNode } from './run-program.ts';
 
@@ -22,7 +22,18 @@ test.concurrent.each(kinds)('an adopted store does what the memory store does in
   fc.assert(isSameAsUnderNode(kind, underNode, underLimpet), { numRuns }),
 );
 
-describe('on two nodes whose clock has slept for a night', () => testWithClockGap(-8, () => underNode));
+describe.each(gapsInHours)('on two nodes whose clock is %i hours ahead of the time of day', (hours) => {
+  let site: Site;
+  beforeAll(async () => {
+    const cluster = await startWithClockGap(hours, { app: programsApp, nodes: 2 }, startClusterForFile);
+    site = { url: cluster.url };
+    return () => cluster.stop();
+  });
+
+  test.concurrent.each(kinds)('an adopted store does what the memory store does: %s', (kind) =>
+    fc.assert(isSameAsUnderNode(kind, underNode, site), { numRuns: Math.ceil(numRuns / 3) }),
+  );
+});
 
 const request = (variant: 'sparing' | 'eager', ...operations: Operation[]): Step => ({
   by: 'request',
