@@ -165,12 +165,9 @@ describe('a service with --git that 4.0.0 has installed', () => {
   const listHooks = (): Promise<string> => host.run(`cd ${hooks}\necho *-receive`);
   const [broken, repaired] = ['echo "throw 1" >>app.mjs', 'cp /srv/older/app.mjs .'];
 
-  test('keeps its post-receive hook while its own Limpet is too old for another', async () => {
+  test('has a post-receive hook', async () => {
     await app.create('/srv/4.0.0.tgz');
     await app.run(`${app.install} --git`);
-    const install = '/usr/bin/limpet service install';
-    expect(await app.run(install)).toMatch(/git push reports success .* is too old/);
-    expect(await app.refusal(`${install} --build true`)).toContain('too old for --build');
     expect(await listHooks()).toBe('post-receive');
     expect(await app.push('true')).toContain('serves all users');
   });
@@ -200,6 +197,15 @@ describe('a service with --git that 4.0.0 has installed', () => {
     expect(await listHooks()).toBe('pre-receive');
     expect(await app.push(broken)).toContain('git has exited with 1');
     expect(await app.push(repaired)).toMatch(/serves all users.*is accepted/s);
+  });
+
+  test('gets a pre-receive hook from a newer global Limpet, although the app still has 4.0.0', async () => {
+    const behind = appAt(host, '/srv/behind', 8140);
+    await behind.create('/srv/4.0.0.tgz');
+    await behind.run(`${behind.install} --git\n/usr/bin/limpet service install`);
+    expect(await host.run('cd /var/lib/behind/repo.git/hooks\necho *-receive')).toBe('pre-receive');
+    expect(await behind.push(broken)).toContain('git has exited with 1');
+    expect(await behind.push('cp /srv/behind/app.mjs .')).toMatch(/serves all users.*is accepted/s);
   });
 });
 

@@ -3,10 +3,9 @@ import { readManifest } from '@limpet/cli-base/app/app-file';
 import { attempt } from '@limpet/core';
 import { readPresent } from '../changes.ts';
 import { digestOf } from '../installed-services.ts';
-import { type Account, asUser, serviceError, systemPath, tryProgramAs } from '../machine.ts';
+import { type Account, asUser, systemPath, tryProgramAs } from '../machine.ts';
 import { describeMissingManager, findLockFile, hasDependencies, missingLockFile } from '../push/package-manager.ts';
 import type { ServiceFile } from '../service-files.ts';
-import { limited } from './ask-limpet.ts';
 import { type InstallContext, presentFolderOf } from './install-context.ts';
 
 /* Only a pre-receive hook can make `git push` fail. Limpet 4.0.0 and earlier have written the same text as a post-receive hook. */
@@ -19,9 +18,8 @@ export interface HookPlace {
 
 /** Chooses the name of the hook, so that exactly one hook deploys, and none that a person has written is replaced. */
 export function placeHook(
-  { plan, installed, changes }: InstallContext,
+  { installed, changes }: InstallContext,
   { path: pre, text }: ServiceFile,
-  hookCommand: string,
   account: Account,
 ): HookPlace {
   const post = join(dirname(pre), 'post-receive');
@@ -31,13 +29,8 @@ export function placeHook(
     if (present === text || digestOf(present) === installed?.digests[path]) return 'own';
     return installed?.digests[path] !== undefined || /^[^#\n]*\sreceive\s/m.test(present) ? 'edited' : 'unrelated';
   };
-  const help = tryProgramAs(account, [plan.node, '--', hookCommand, 'receive', '--help'], { cwd: '/', ...limited });
-  const isOld = !help.output.includes('--build');
-  if (isOld && plan.build !== undefined)
-    throw serviceError(`${hookCommand} is too old for --build: install this version of Limpet in the app`);
   const [preKind, postKind] = [kindOf(pre), kindOf(post)];
   const obstacle = [
-    isOld && preKind !== 'edited' && `${hookCommand} is too old. Install this version of Limpet in the app`,
     preKind === 'unrelated' && `${pre} is your own hook. Move its checks into an update hook`,
     preKind === 'missing' && postKind === 'edited' && `${post} was changed by hand. Delete that file`,
   ].find(Boolean);

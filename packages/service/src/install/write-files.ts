@@ -43,7 +43,7 @@ export function compareFiles(install: InstallContext, hookCommand: string, accou
   const { plan, installed, hookFlag } = install;
   const planned = filesOf({ ...plan, hookCommand });
   const hook = planned.find((file) => isPushHook(file, plan));
-  const place = hook && placeHook(install, hook, hookCommand, account);
+  const place = hook && placeHook(install, hook, account);
   const all = planned.map((file) => (place && file === hook ? { ...file, path: place.path } : file));
   const edited = all.filter((file) => asOwner(file, plan, account, () => isChangedByHand(file, installed)));
   const editedHook = edited.find((file) => isPushHook(file, plan));
