@@ -110,6 +110,8 @@ export default defineConfig({
     maxWorkers: Math.min(4, availableParallelism()),
     sequence: { sequencer: isShuffled ? ShuffledInProjects : GeneratedFirst },
     teardownTimeout: 20_000,
+    // Outside CI, Vitest would write a missing snapshot and pass, even if the snapshot's path is wrong. `--update` still writes them.
+    update: 'none',
     projects: projects.map(({ name, include, isUnit = false, isShared = false }, at) => ({
       plugins:
         name === 'mocked' || (name === 'unit' && !isJustBuilt)

@@ -17,8 +17,8 @@ const shop: ServicePlan = {
 describe('the files of a service', () => {
   // `vitest --update` writes the manual's copies.
   test('are those of the manual', async () => {
-    await expect(formatServiceUnit(shop)).toMatchFileSnapshot('../../../../docs/limpet.service');
-    await expect(formatSocketUnit(shop)).toMatchFileSnapshot('../../../../docs/limpet.socket');
+    await expect(formatServiceUnit(shop)).toMatchFileSnapshot('../../../docs/limpet.service');
+    await expect(formatSocketUnit(shop)).toMatchFileSnapshot('../../../docs/limpet.socket');
   });
 
   test('keep an argument on its line, and out of the reach of variables and specifiers', () => {
