@@ -1,4 +1,5 @@
 import { resolveApp } from '@limpet/cli-base/app/app-command';
+import { formatLine } from '@limpet/cli-base/app/as-is';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { parseStaticFolder, planPools, type Settings } from '@limpet/config';
 import { attempt } from '@limpet/core';
@@ -11,6 +12,9 @@ import type { ServiceConfig, ServiceConfigs } from './read-config.ts';
 export type AppWords = Pick<Service['start'], 'words' | 'rest' | 'isAppInRelease'>;
 
 export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceConfigs): AppWords {
+  // Only an app that runs as it is keeps its `--`. A push sees the stored words, but not an `asIs` in the configuration file.
+  if (served.settings.asIs && typed.words.length > 1 && typed.rest.length > 0)
+    return { words: [formatLine(typed)], rest: [] };
   const words = typed.words.length === 0 && served.app !== undefined ? [served.app] : typed.words;
   // Words that only repeat the file would keep a push from changing it.
   const isRepeated = words.join(' ') === served.app;
