@@ -61,6 +61,12 @@ describe('the commands of the manual', () => {
     );
   });
 
+  test("name the service in the nightly restart, because root's crontab runs in no app's folder", () => {
+    const [, line = ''] = /`(?:[\d*]+ ){5}\S*(limpet restart[^`]*)`/.exec(read('docs/migration.md')) ?? [];
+    expect(line).toContain('limpet restart --service ');
+    expect(problemsOfLine(line)).toEqual([]);
+  });
+
   test('are reported when they are wrong', () => {
     const wrong = [
       'limpet start a.js --prot 80',
