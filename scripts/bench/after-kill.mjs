@@ -98,6 +98,12 @@ async function loadFully({ url, users, agent }, forMs) {
   return (1_000 * clicks) / forMs;
 }
 
+/** A kill says nothing if it hits a node that has nobody, or everybody. nginx has no `status`, and takes turns anyway. */
+async function assertSpread({ status }) {
+  const counts = (await status?.())?.nodes.map((node) => node.sessions.primary) ?? [];
+  if (counts.some((count) => count < sessions / nodes / 2)) throw new Error(`the nodes have ${counts} users`);
+}
+
 /** Calls `measure` with a fresh cluster whose users have signed in. */
 async function withFresh(start, measure) {
   const side = { ...(await start()), agent: isPlain ? new PlainBrowserAgent() : new BrowserAgent() };
@@ -146,6 +152,7 @@ function printProfile(steps, took, killedAt) {
 async function measureKill(side, rate) {
   const { url, users, agent, workers, front, others } = side;
   await loadFully(side, warmMs);
+  await assertSpread(side);
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent);
   await sleep(leadMs - 2 * stepMs);

@@ -1,4 +1,4 @@
-// Requests as a browser sends them: a visit opens a connection with TLS 1.3 and HTTP/2, makes ten requests on it, and closes it.
+// Requests as a browser sends them: a visit opens a connection from its own address, with TLS 1.3 and HTTP/2, makes ten requests on it, and closes it.
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { createSecureContext } from 'node:tls';
@@ -37,9 +37,18 @@ const fields = {
   priority: 'u=0, i',
 };
 
+let visitCount = 0;
+
+/** Limpet takes new visitors with the same address and headers for one browser, and sends them to one node. On Linux, all of 127/8 is loopback. */
+function takeAddress() {
+  visitCount += 1;
+  return `127.1.${Math.floor(visitCount / 250) % 250}.${1 + (visitCount % 250)}`;
+}
+
 function openVisit(origin) {
   const settings = { initialWindowSize: 6 * 2 ** 20, headerTableSize: 65_536, enablePush: false };
-  const session = connect(origin, { secureContext, servername: siteName, rejectUnauthorized: false, settings });
+  const tls = { secureContext, servername: siteName, rejectUnauthorized: false };
+  const session = connect(origin, { ...tls, settings, localAddress: takeAddress() });
   session.on('error', () => {}).once('connect', () => session.setLocalWindowSize(15 * 2 ** 20));
   return { session, begun: 0, running: 0 };
 }
