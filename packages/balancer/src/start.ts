@@ -26,9 +26,8 @@ export function startBalancer(
     redirect: { fd: redirectFd },
     log,
     onWelcome: (welcome) => {
-      // Nothing waits for the warm-up, and its failure affects only speed. With HTTPS, it gains nothing measurable.
-      if (welcome.hasNodes && welcome.tls.length === 0)
-        warmUp(welcome).catch((err: unknown) => log.debug({ err }, 'the warm-up has failed'));
+      // Nothing waits for the warm-up, and its failure affects only speed.
+      if (welcome.hasNodes) warmUp(welcome).catch((err: unknown) => log.debug({ err }, 'the warm-up has failed'));
     },
     onEnd,
   });

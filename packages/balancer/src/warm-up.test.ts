@@ -1,5 +1,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, watch } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Agent, request } from 'undici';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { spawnBalancer } from '../testing/balancer-process.ts';
 import { get, raw, TestCluster, until } from '../testing/harness.ts';
@@ -43,30 +45,42 @@ async function startLogged(temporary: string) {
   return { ...(await spawnBalancer(cluster, [], fd)), log: () => read(log), accessLog: () => read(accessLogFile) };
 }
 
-test('no request of the warm-up reaches the app, a log or a metric, and no file is left', async () => {
-  cluster = new TestCluster();
-  const temporary = join(cluster.folder, 'tmp');
-  mkdirSync(temporary);
-  let hasBegun = false;
-  const watcher = watch(temporary, () => {
-    hasBegun = true;
-  });
-  onTestFinished(() => watcher.close());
-  const { port, child, log, accessLog } = await startLogged(temporary);
-  await until(() => hasBegun && readdirSync(temporary).length === 0);
-  expect((await raw(port, get('/real'))).body).toBe('ok');
-  const reports = () => cluster.told.flatMap((message) => (message.kind === 'traffic' ? [message.nodes] : []));
-  const countedCodes = () => Object.values(reports().at(-1) ?? {}).flatMap(({ codes }) => codes);
-  await until(() => countedCodes().length > 0);
-  cluster.tell({ kind: 'stop', graceMs: 1_000 });
-  await until(() => child.exitCode !== null);
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../../../test/fixtures/tls/one.${name}.pem`, import.meta.url));
 
-  expect([...cluster.workers.values()].flatMap(({ received }) => received.map(({ url }) => url))).toEqual(['/real']);
-  expect(accessLog().trim().split('\n')).toEqual([expect.stringContaining('/real')]);
-  expect(log()).toBe('');
-  expect(countedCodes()).toEqual([[200, 1, 0]]);
-  expect(cluster.told.filter(({ kind }) => kind === 'reset')).toEqual([]);
-});
+test.each([
+  ['http', {}],
+  ['https', { tls: [{ cert: fixture('cert'), key: fixture('key') }], http2: true }],
+])(
+  'with %s, no request of the warm-up reaches the app, a log or a metric, and no file is left',
+  async (scheme, welcome) => {
+    cluster = new TestCluster({ welcome });
+    const temporary = join(cluster.folder, 'tmp');
+    mkdirSync(temporary);
+    let hasBegun = false;
+    const watcher = watch(temporary, () => {
+      hasBegun = true;
+    });
+    onTestFinished(() => watcher.close());
+    const { port, child, log, accessLog } = await startLogged(temporary);
+    await until(() => hasBegun && readdirSync(temporary).length === 0);
+    const dispatcher = new Agent({ connect: { rejectUnauthorized: false } });
+    const { body } = await request(`${scheme}://127.0.0.1:${port}/real`, { dispatcher });
+    expect(await body.text()).toBe('ok');
+    await dispatcher.close();
+    const reports = () => cluster.told.flatMap((message) => (message.kind === 'traffic' ? [message.nodes] : []));
+    const countedCodes = () => Object.values(reports().at(-1) ?? {}).flatMap(({ codes }) => codes);
+    await until(() => countedCodes().length > 0);
+    cluster.tell({ kind: 'stop', graceMs: 1_000 });
+    await until(() => child.exitCode !== null);
+
+    expect([...cluster.workers.values()].flatMap(({ received }) => received.map(({ url }) => url))).toEqual(['/real']);
+    expect(accessLog().trim().split('\n')).toEqual([expect.stringContaining('/real')]);
+    expect(log()).toBe('');
+    expect(countedCodes()).toEqual([[200, 1, 0]]);
+    expect(cluster.told.filter(({ kind }) => kind === 'reset')).toEqual([]);
+  },
+);
 
 test('a balancer serves although its warm-up has failed', async () => {
   cluster = new TestCluster();
