@@ -64,7 +64,7 @@ test.each([
     onTestFinished(() => watcher.close());
     const { port, child, log, accessLog } = await startLogged(temporary);
     await until(() => hasBegun && readdirSync(temporary).length === 0);
-    const dispatcher = new Agent({ connect: { rejectUnauthorized: false } });
+    const dispatcher = new Agent({ allowH2: false, connect: { rejectUnauthorized: false } });
     const { body } = await request(`${scheme}://127.0.0.1:${port}/real`, { dispatcher });
     expect(await body.text()).toBe('ok');
     await dispatcher.close();
