@@ -1,15 +1,15 @@
-import { globSync, readdirSync, type Stats } from 'node:fs';
+import { readdirSync, type Stats } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
-import { canWrite, closedListOf, isAbandonedGroup, may } from './access.ts';
+import { canWrite, closedListOf, may } from './access.ts';
 import { findOwnFiles, isInside, withSqliteParts } from './app-files.ts';
 import { Changes, readPresent, realOf, statOf } from './changes.ts';
 import { looksLikeSqlite } from './file-kinds.ts';
 import { readServices, type Service, stateFolderOf, userOf } from './installed-services.ts';
-import { type Account, accountOf, asUser, findAccount, runProgram, tryProgram } from './machine.ts';
+import { type Account, asUser, findAccount, runProgram, tryProgram } from './machine.ts';
 import { resolveSafely, setAccess } from './root-changes.ts';
 
 /* Closes a service's data and secrets to the machine's other users, among whom are the users of other services. */
@@ -49,22 +49,6 @@ function hasIdleGroup({ uid, gid, mode }: Stats): boolean {
 
 const hasAccessList = (path: string): boolean => /^\S{10}\+/.test(tryProgram(['ls', '-ld', path]).output);
 
-/** The files in `folder` that still have the mode which `list` records. The app can write that list, so call this as its user. */
-function findUnchanged(list: string, folder: string): readonly string[] {
-  const modes = attempt(() => Object.entries(JSON.parse(readPresent(list) ?? '{}')), []);
-  return modes.flatMap(([path, mode]) => (attempt(() => modeOf(join(folder, path)) === mode, false) ? [path] : []));
-}
-
-/** The files in `folder` that an uninstalled service has closed and given to its group, as before a change of the service's name. */
-const findInherited = (folder: string): readonly string[] =>
-  globSync(closedListOf(stateFolderOf('*'))).flatMap((list) => {
-    const state = statOf(dirname(list));
-    if (state === undefined || !isAbandonedGroup(state.gid)) return [];
-    return asUser(accountOf(state.uid), () =>
-      findUnchanged(list, folder).filter((path) => statOf(join(folder, path))?.gid === state.gid),
-    );
-  });
-
 /** The files in an app's folder that installs close. */
 export class ClosedFiles {
   readonly #plan: Service;
@@ -78,8 +62,12 @@ export class ClosedFiles {
   /** `folder` and `state` have no links. Call it before the install changes any mode. */
   constructor(plan: Service, account: Account, changes: Changes, folder: string, state: string) {
     [this.#plan, this.#account, this.#changes, this.#folder, this.#state] = [plan, account, changes, folder, state];
-    const own = asUser(account, () => findUnchanged(closedListOf(state), folder));
-    this.#byInstall = new Set([...own, ...findInherited(folder)]);
+    // The app can write this list, so root only compares it with the files.
+    this.#byInstall = asUser(account, () => {
+      const modes = attempt(() => Object.entries(JSON.parse(readPresent(closedListOf(state)) ?? '{}')), []);
+      const unchanged = modes.filter(([path, mode]) => attempt(() => modeOf(join(folder, path)) === mode, false));
+      return new Set(unchanged.map(([path]) => path));
+    });
   }
 
   /** Whether a person has closed the path, which marks it as the server's own. What an install has closed does not count. */

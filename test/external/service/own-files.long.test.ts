@@ -188,16 +188,10 @@ describe('the data and the secrets of a service', () => {
   test('go to the new user if the service is installed again with another name', async () => {
     const draft = appAt(host, '/srv/draft', 8170);
     await draft.create();
-    await draft.run('echo A=1 | tee .env.committed >.env.private\ngit init -q && git add .env.committed .env.private');
-    await draft.run(
-      `chmod 644 .env && chmod 600 .env.private && echo "idle: 1h" >limpet.config.yaml\n${draft.install}`,
-    );
-    await draft.run(`limpet service uninstall\n${draft.install} --name journal --git`);
+    await draft.run(`chmod 644 .env && echo "idle: 1h" >limpet.config.yaml\n${draft.install}`);
+    await draft.run(`limpet service uninstall\n${draft.install} --name journal`);
     expect(await draft.get('/secret')).toBe('private');
-    expect(await draft.run('stat -Lc %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
-    // Pushes update the files that only the first install has closed.
-    const shared = await host.run('cat /var/lib/journal/shared.txt');
-    expect(shared.split('\n').sort()).toEqual(['.env', '.env.private', '?limpet.config.yaml', 'uploads']);
+    expect(await draft.run('stat -c %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
     await draft.run('limpet service uninstall');
   });
 
