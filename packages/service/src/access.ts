@@ -35,7 +35,7 @@ export function findClosed(folder: string, account: Account): readonly string[] 
 export const closedListOf = (state: string): string => join(state, 'closed.json');
 
 /** Whether the group is deleted, or has only the user of an uninstalled service, whose install has given it the files that it closed. */
-function isAbandonedGroup(gid: number): boolean {
+export function isAbandonedGroup(gid: number): boolean {
   const { isOk, output } = tryProgram(['getent', 'group', String(gid)]);
   if (!isOk) return true;
   const [name = '', , , members] = output.trim().split(':');

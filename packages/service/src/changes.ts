@@ -27,6 +27,9 @@ export function statOf(path: string): Stats | undefined {
   }
 }
 
+/** The permission bits of the path itself, or 0 if nothing is there. */
+export const modeOf = (path: string): number => (statOf(path)?.mode ?? 0) & 0o7777;
+
 /** The path without links. Null if it leads nowhere, or to where this user cannot look. */
 export const realOf = (path: string): string | null => attempt(() => realpathSync(path), null);
 

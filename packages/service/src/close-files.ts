@@ -3,10 +3,11 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
-import { attempt, printable } from '@limpet/core';
-import { canWrite, closedListOf, may } from './access.ts';
+import { printable } from '@limpet/core';
+import { canWrite, may } from './access.ts';
 import { findOwnFiles, isInside, withSqliteParts } from './app-files.ts';
-import { Changes, readPresent, realOf, statOf } from './changes.ts';
+import { Changes, modeOf, realOf, statOf } from './changes.ts';
+import { findClosedByInstall, recordClosed } from './closed-list.ts';
 import { looksLikeSqlite } from './file-kinds.ts';
 import { readServices, type Service, stateFolderOf, userOf } from './installed-services.ts';
 import { type Account, asUser, findAccount, runProgram, tryProgram } from './machine.ts';
@@ -17,8 +18,6 @@ import { resolveSafely, setAccess } from './root-changes.ts';
 const otherBits = 0o007;
 /** Configuration files that count even if no flag names them. */
 const configPattern = /^(?:\.npmrc|(?:limpet|ecosystem)\.config\..+)$/;
-
-const modeOf = (path: string): number => (statOf(path)?.mode ?? 0) & 0o7777;
 
 /** Whether every user of the machine can read the path, which has no links. */
 const isPublic = (path: string): boolean =>
@@ -62,12 +61,7 @@ export class ClosedFiles {
   /** `folder` and `state` have no links. Call it before the install changes any mode. */
   constructor(plan: Service, account: Account, changes: Changes, folder: string, state: string) {
     [this.#plan, this.#account, this.#changes, this.#folder, this.#state] = [plan, account, changes, folder, state];
-    // The app can write this list, so root only compares it with the files.
-    this.#byInstall = asUser(account, () => {
-      const modes = attempt(() => Object.entries(JSON.parse(readPresent(closedListOf(state)) ?? '{}')), []);
-      const unchanged = modes.filter(([path, mode]) => attempt(() => modeOf(join(folder, path)) === mode, false));
-      return new Set(unchanged.map(([path]) => path));
-    });
+    this.#byInstall = new Set(findClosedByInstall(account, state, folder));
   }
 
   /** Whether a person has closed the path, which marks it as the server's own. What an install has closed does not count. */
@@ -94,11 +88,7 @@ export class ClosedFiles {
         changes.say(printable(`warning: all users can read ${path}${this.#explain(real, isOwn, other)}`));
     }
     if (closed.length > 0) changes.say(printable(`made private: ${closed.join(', ')}`));
-    asUser(account, () => {
-      const modes = Object.fromEntries([...this.#byInstall].map((path) => [path, modeOf(join(folder, path))]));
-      const list = closedListOf(this.#state);
-      if (this.#byInstall.size > 0 || statOf(list) !== undefined) changes.write(list, `${JSON.stringify(modes)}\n`);
-    });
+    asUser(account, () => recordClosed(this.#state, folder, [...this.#byInstall], changes));
     for (const { name } of readServices())
       if (name !== this.#plan.name) for (const line of warnOfPublicState(name)) changes.say(line);
   }

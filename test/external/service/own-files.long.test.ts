@@ -185,15 +185,36 @@ describe('the data and the secrets of a service', () => {
     await app.run('limpet service uninstall');
   });
 
-  test('go to the new user if the service is installed again with another name', async () => {
-    const draft = appAt(host, '/srv/draft', 8170);
+  const sharedBy = async (name: string): Promise<readonly string[]> =>
+    (await host.run(`cat /var/lib/${name}/shared.txt`)).split('\n').sort();
+
+  test('go to the new user if the service is installed again with another name, and pushes still update them', async () => {
+    const [draft, journal] = [appAt(host, '/srv/draft', 8170), appAt(host, '/srv/journal', 8170)];
     await draft.create();
-    await draft.run(`chmod 644 .env && echo "idle: 1h" >limpet.config.yaml\n${draft.install}`);
-    await draft.run(`limpet service uninstall\n${draft.install} --name journal`);
-    expect(await draft.get('/secret')).toBe('private');
-    expect(await draft.run('stat -c %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
-    await draft.run('limpet service uninstall');
+    await draft.run('echo A=1 | tee .env.committed >.env.private\ngit init -q && git add .env.committed .env.private');
+    await draft.run('chmod 644 .env && chmod 600 .env.private && echo "idle: 1h" >limpet.config.yaml');
+    await draft.run(`${draft.install}\nlimpet service uninstall\n${draft.install} --name sketch`);
+    await draft.run('limpet service uninstall\nmv /srv/draft /srv/journal');
+    await journal.run(`${journal.install} --git`);
+    expect(await journal.get('/secret')).toBe('private');
+    expect(await journal.run('stat -Lc %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
+    expect(await sharedBy('journal')).toEqual(['.env', '.env.private', '?limpet.config.yaml', 'uploads']);
+    await journal.push('echo A=2 >.env.committed');
+    expect(await host.run('cat /var/lib/journal/current/.env.committed')).toBe('A=2');
+    await journal.run('limpet service uninstall');
   });
+
+  test.each(['draft', 'letters'])(
+    'stay shared if a person has closed them in another folder as an earlier install did, and the name is %s',
+    async (name) => {
+      const other = appAt(host, `/srv/other-${name}`, 8170);
+      await other.create();
+      await other.run('echo A=1 >.env.committed && chgrp sketch .env.committed && chmod 640 .env.committed');
+      await other.run(`git init -q && git add .env.committed\n${other.install} --name ${name} --git`);
+      expect(await sharedBy(name)).toContain('.env.committed');
+      await other.run('limpet service uninstall');
+    },
+  );
 
   test("keep the app from starting without its secrets if their owner's sed -i has locked it out", async () => {
     const notes = appAt(host, '/srv/notes', 8170);

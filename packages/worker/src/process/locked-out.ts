@@ -5,7 +5,7 @@ import { onFileCall } from './file-calls.ts';
 /** Whether the file is unreadable, and has the mode that `limpet service install` recorded when it closed the file to other users. */
 function isLockedOut(service: string, file: string, path: string): boolean {
   try {
-    const modes = JSON.parse(fs.readFileSync(`/var/lib/${service}/closed.json`, 'utf8'));
+    const { modes } = JSON.parse(fs.readFileSync(`/var/lib/${service}/closed.json`, 'utf8'));
     if (modes[file] === (fs.statSync(path).mode & 0o7777)) fs.accessSync(path, fs.constants.R_OK);
     return false;
   } catch (error) {
