@@ -128,33 +128,32 @@ describe('cluster', () => {
     await expect(askCluster(folder, 'status', {})).rejects.toMatchObject({ code: 'LIMPET_NO_CLUSTER' });
   });
 
-  test('fails no accepted request in a stop under load', async () => {
+  test('fails no accepted request in a stop under load, and then refuses connections', async () => {
     const cluster = await start();
-    const outcomes: Promise<string>[] = [];
-    const ask = () =>
+    let sent = 0;
+    const ask = (path: string) =>
       new Promise<string>((resolve) => {
-        request(`${cluster.url}/slow`, { agent: false }, (res) => {
+        request(`${cluster.url}${path}`, { agent: false }, (res) => {
           res.resume().on('end', () => resolve(String(res.statusCode)));
         })
           .on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? 'error'))
-          .end();
+          .end(() => (sent += 1));
       });
-    const timer = setInterval(() => outcomes.push(ask()), 20);
-    await vi.waitFor(() => expect(outcomes.length).toBeGreaterThan(20));
+    const askSlowly = (length: number) => Array.from({ length }, () => ask('/slow'));
+    const [closed, running] = [ask('/closed'), askSlowly(20)];
+    await text(`${cluster.url}/pid`);
     // The balancer gets its order to stop while connections wait in the backlog, as on a busy machine.
     const pid = cluster.status().balancers[0]?.pid ?? expect.unreachable();
     process.kill(pid, 'SIGSTOP');
-    outcomes.push(...Array.from({ length: 100 }, ask));
-    const { length } = outcomes;
-    await vi.waitFor(() => expect(outcomes.length).toBeGreaterThan(length + 2));
+    const waiting = askSlowly(100);
+    await vi.waitFor(() => expect(sent).toBe(121));
     const stopped = cluster.stop();
     process.kill(pid, 'SIGCONT');
-    const before = outcomes.length;
+    // The kernel resets a connection that arrives between the last accept and the close, so none is opened in that moment.
+    expect(await closed).toBe('200');
+    expect(await ask('/slow')).toBe('ECONNREFUSED');
+    expect(new Set(await Promise.all([...running, ...waiting]))).toEqual(new Set(['200']));
     await stopped;
-    clearInterval(timer);
-    const all = await Promise.all(outcomes);
-    expect(new Set(all.slice(0, before))).toEqual(new Set(['200']));
-    expect(all.slice(before).filter((outcome) => outcome !== '200' && outcome !== 'ECONNREFUSED')).toEqual([]);
   });
 
   test('warns if the run directory becomes unwritable, and still replaces dead workers', async () => {
