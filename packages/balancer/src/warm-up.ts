@@ -20,6 +20,7 @@ import {
 } from '@limpet/core';
 import { type SupervisorMessage, workerSocketPath } from '@limpet/transport';
 import { Balancer } from './balancer.ts';
+import { collectGarbage } from './connection/garbage.ts';
 import { StandIn } from './stand-in.ts';
 
 const deaths = 2;
@@ -35,6 +36,8 @@ const ignore = (): void => {};
  * second balancer, with its own port, keys and counters, lose a stand-in for a worker. Resolves with the status of each response.
  */
 export async function warmUp(real: Welcome): Promise<readonly number[]> {
+  // The warm-up can then reuse the memory of the start's garbage, instead of growing the heap.
+  collectGarbage('major');
   using cleanup = new DisposableStack();
   // By default, V8 records what a function meets only from its eighth call on.
   setFlagsFromString('--invocation-count-for-feedback-allocation=1');

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 /** At twice as much, V8 already begins to collect the whole heap. */
 const garbageBytesMax = 4 * 1024 * 1024;
 
-type Collect = (options: { readonly type: 'minor' }) => void;
+type Collect = (options: { readonly type: 'minor' | 'major' }) => void;
 
 let garbageBytes = 0;
 let collect: Collect | null = null;
@@ -17,8 +17,13 @@ export function countGarbage({ length }: Buffer): void {
   garbageBytes += length;
   if (garbageBytes < garbageBytesMax) return;
   garbageBytes = 0;
+  collectGarbage('minor');
+}
+
+/** Collects the young generation, or the whole heap, at once. */
+export function collectGarbage(type: 'minor' | 'major'): void {
   collect ??= exposeCollector();
-  collect({ type: 'minor' });
+  collect({ type });
 }
 
 /** Only a new context gets the function. */
