@@ -2,7 +2,7 @@
 // processes and the same visitors, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when the click
 // was due. BEFORE=<a built clone> adds that version of Limpet. KILLS, NODES, PAGE_KB, USERS, SHARES, WARM, WATCH and SIDES change what is measured,
 // and CAPACITY=<clicks a second> replaces the measurement of the capacity. PLAIN=1 serves small responses over plain HTTP, with Limpet's
-// defaults. PROFILE=1 shows each cluster's first second.
+// defaults. PROFILE=1 shows each cluster's first second. SECOND=1 adds a Limpet that has already survived a kill, and lets all sides age as long.
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopProcess } from '../../packages/drill/dist/compare/server.js';
@@ -25,6 +25,8 @@ const [warmMs, leadMs] = [1_000 * Number(process.env.WARM ?? 4), 1_500];
 const capacityMs = 5_000;
 /** By then both sides use the restarted process: nginx sends it nothing for 10 s, and Limpet's slow start takes up to 20 s. */
 const watchMs = 1_000 * Number(process.env.WATCH ?? 25);
+/** The time in which a cluster recovers from an earlier kill, which includes the slow start. */
+const ageMs = process.env.SECOND === '1' ? 28_000 : 0;
 /** The death is over after this time. Later clicks are delayed by the start of the new process, and by its cold code. */
 const deathMs = 400;
 /** So many users click in turn. */
@@ -148,10 +150,21 @@ function printProfile(steps, took, killedAt) {
   }
 }
 
+/** Serves the measured load for `ageMs`. A side with `hasEarlierKill` loses its first process meanwhile, and later the replacement. */
+async function age(side, rate) {
+  const endsAt = performance.now() + ageMs;
+  const load = steadyLoad(side.url, side.users, rate, () => performance.now() > endsAt, side.agent);
+  await sleep(leadMs);
+  if (side.hasEarlierKill) side.kill();
+  await load;
+  if (side.hasEarlierKill) side.workers[0] = (await side.status()).nodes[0].pid;
+}
+
 /** The slowest clicks before and after the kill of the first process, and the number of clicks that failed. */
 async function measureKill(side, rate) {
   const { url, users, agent, workers, front, others } = side;
   await loadFully(side, warmMs);
+  if (ageMs > 0) await age(side, rate);
   await assertSpread(side);
   let isOver = false;
   const load = steadyLoad(url, users, rate, () => isOver, agent);
@@ -171,6 +184,8 @@ async function measureKill(side, rate) {
 
 export async function benchAfterKill() {
   const limpets = [['Limpet', null], ...copyOtherBuilds(file)].map(([name, build]) => [name, () => startOwn(build)]);
+  if (ageMs > 0)
+    limpets.push(['Limpet, second kill', async () => ({ ...(await startOwn(null)), hasEarlierKill: true })]);
   const sides = [...limpets, ['peer', startKillablePeer]].filter(([name]) => isSelected(name));
   const capacities = [];
   if (!process.env.CAPACITY) {
