@@ -7,7 +7,7 @@ import { printable } from '@limpet/core';
 import { canWrite, may } from './access.ts';
 import { findOwnFiles, isInside, withSqliteParts } from './app-files.ts';
 import { Changes, modeOf, realOf, statOf } from './changes.ts';
-import { findClosedByInstall, recordClosed } from './closed-list.ts';
+import { type ClosedFile, findClosedByInstall, recordClosed } from './closed-list.ts';
 import { looksLikeSqlite } from './file-kinds.ts';
 import { readServices, type Service, stateFolderOf, userOf } from './installed-services.ts';
 import { type Account, asUser, findAccount, runProgram, tryProgram } from './machine.ts';
@@ -55,18 +55,18 @@ export class ClosedFiles {
   readonly #changes: Changes;
   readonly #folder: string;
   readonly #state: string;
-  /** Relative to the app's folder. */
-  readonly #byInstall: Set<string>;
+  readonly #byInstall: ClosedFile[];
 
   /** `folder` and `state` have no links. Call it before the install changes any mode. */
   constructor(plan: Service, account: Account, changes: Changes, folder: string, state: string) {
     [this.#plan, this.#account, this.#changes, this.#folder, this.#state] = [plan, account, changes, folder, state];
-    this.#byInstall = new Set(findClosedByInstall(account, state, folder));
+    this.#byInstall = [...findClosedByInstall(account, state, folder)];
   }
 
   /** Whether a person has closed the path, which marks it as the server's own. What an install has closed does not count. */
   isPrivate(path: string): boolean {
-    return !this.#byInstall.has(path) && ((statOf(join(this.#folder, path))?.mode ?? 0o4) & 0o4) === 0;
+    const isByInstall = this.#byInstall.some((file) => file.isCertain && file.path === path);
+    return !isByInstall && ((statOf(join(this.#folder, path))?.mode ?? 0o4) & 0o4) === 0;
   }
 
   /**
@@ -83,12 +83,12 @@ export class ClosedFiles {
       const isOwn = real !== folder && isInside(real, folder) && resolveSafely(path) === real;
       if (isOwn && other === undefined && this.#closePath(real)) {
         closed.push(relative(folder, real));
-        this.#byInstall.add(relative(folder, real));
+        this.#byInstall.push({ path: relative(folder, real), isCertain: true });
       } else if (isPublic(real))
         changes.say(printable(`warning: all users can read ${path}${this.#explain(real, isOwn, other)}`));
     }
     if (closed.length > 0) changes.say(printable(`made private: ${closed.join(', ')}`));
-    asUser(account, () => recordClosed(this.#state, folder, [...this.#byInstall], changes));
+    asUser(account, () => recordClosed(this.#state, folder, this.#byInstall, changes));
     for (const { name } of readServices())
       if (name !== this.#plan.name) for (const line of warnOfPublicState(name)) changes.say(line);
   }

@@ -1,4 +1,4 @@
-import { globSync } from 'node:fs';
+import { globSync, lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { attempt } from '@limpet/core';
 import { closedListOf, isAbandonedGroup } from './access.ts';
@@ -8,51 +8,71 @@ import { type Account, accountOf, asUser } from './machine.ts';
 
 /* Tells the files that an install has closed from those that a person has made private, which a push must not replace. */
 
-/** The content of `closed.json`. */
+/** The content of `closed.json`. The keys are paths in the app's folder. */
 interface ClosedList {
-  /** The app's folder. A restore from a backup keeps its path, and `mv` keeps its inode. */
-  readonly folder: string;
-  readonly inode: string;
-  /** The mode that the install has set, by the path in that folder. */
+  /** The mode that an install has set. Workers read this to notice that they are locked out. */
   readonly modes: Readonly<Record<string, number>>;
+  /** Identifies the app's folder after a file was edited, and after `mv`. */
+  readonly inode: string;
+  /** The time of each certain file's last change, which identifies it after `cp -a` or a restore from a backup. */
+  readonly seconds: Readonly<Record<string, number>>;
+}
+
+/** A file that has the recorded mode. If it is not certain, it is an edited copy of the recorded file, or a person has closed it alike. */
+export interface ClosedFile {
+  readonly path: string;
+  readonly isCertain: boolean;
 }
 
 /** Includes the time of creation, because a new folder can get the number of a deleted one. */
 function inodeOf(folder: string): string {
-  const stat = statOf(folder);
-  return `${stat?.ino} ${stat?.birthtimeMs}`;
+  const { ino, birthtimeMs } = lstatSync(folder);
+  return `${ino} ${birthtimeMs}`;
 }
 
+/** tar keeps only whole seconds. */
+const secondsOf = (path: string): number => Math.floor((statOf(path)?.mtimeMs ?? 0) / 1_000);
+
 /** The app can write the list, so it is read as the app's user, and only compared with the files. */
-const findUnchanged = (account: Account, state: string, folder: string): readonly string[] =>
+const findListed = (account: Account, state: string, folder: string): readonly ClosedFile[] =>
   asUser(account, () =>
     attempt(() => {
-      const list: ClosedList = JSON.parse(readPresent(closedListOf(state)) ?? '{}');
-      if (list.folder !== folder && list.inode !== inodeOf(folder)) return [];
-      const isUnchanged = (path: string): boolean => modeOf(join(folder, path)) === list.modes[path];
-      return Object.keys(list.modes).filter((path) => attempt(() => isUnchanged(path), false));
+      const { modes, inode, seconds }: ClosedList = JSON.parse(readPresent(closedListOf(state)) ?? '{}');
+      const isSameFolder = inode === inodeOf(folder);
+      return Object.keys(modes)
+        .filter((path) => attempt(() => modeOf(join(folder, path)) === modes[path], false))
+        .map((path) => ({
+          path,
+          isCertain: path in seconds && (isSameFolder || seconds[path] === secondsOf(join(folder, path))),
+        }));
     }, []),
   );
 
-/** The files that an uninstalled service has closed and given to its group, as before a change of the service's name. */
-const findInherited = (folder: string): readonly string[] =>
-  globSync(closedListOf(stateFolderOf('*'))).flatMap((list) => {
-    const state = statOf(dirname(list));
-    if (state === undefined || !isAbandonedGroup(state.gid)) return [];
-    const paths = findUnchanged(accountOf(state.uid), dirname(list), folder);
-    return paths.filter((path) => statOf(join(folder, path))?.gid === state.gid);
+/**
+ * The files that an install of this service has closed, or that of an uninstalled service, as before a change of the name. Call it before
+ * the install changes any mode.
+ */
+export function findClosedByInstall(account: Account, state: string, folder: string): readonly ClosedFile[] {
+  const hasGroup = ({ path }: ClosedFile, gid: number): boolean => statOf(join(folder, path))?.gid === gid;
+  const own = findListed(account, state, folder).filter((file) => file.isCertain || hasGroup(file, account.gid));
+  const inherited = globSync(closedListOf(stateFolderOf('*'))).flatMap((list) => {
+    const owner = statOf(dirname(list));
+    if (owner === undefined || !isAbandonedGroup(owner.gid)) return [];
+    return findListed(accountOf(owner.uid), dirname(list), folder).filter((file) => hasGroup(file, owner.gid));
   });
-
-/** The paths in `folder` that are still as an install has closed them. Call it before the install changes any mode. */
-export const findClosedByInstall = (account: Account, state: string, folder: string): readonly string[] => [
-  ...findUnchanged(account, state, folder),
-  ...findInherited(folder),
-];
+  return [...own, ...inherited];
+}
 
 /** Call it as the service's user. */
-export function recordClosed(state: string, folder: string, paths: readonly string[], changes: Changes): void {
-  const modes = Object.fromEntries(paths.map((path) => [path, modeOf(join(folder, path))]));
-  const list: ClosedList = { folder, inode: inodeOf(folder), modes };
-  const file = closedListOf(state);
-  if (paths.length > 0 || statOf(file) !== undefined) changes.write(file, `${JSON.stringify(list)}\n`);
+export function recordClosed(state: string, folder: string, files: readonly ClosedFile[], changes: Changes): void {
+  if (files.length === 0 && statOf(closedListOf(state)) === undefined) return;
+  const describe = (some: readonly ClosedFile[], read: (path: string) => number): Record<string, number> =>
+    Object.fromEntries(some.map(({ path }) => [path, read(join(folder, path))]));
+  const certain = files.filter(({ isCertain }) => isCertain);
+  const list: ClosedList = {
+    modes: describe(files, modeOf),
+    inode: inodeOf(folder),
+    seconds: describe(certain, secondsOf),
+  };
+  changes.write(closedListOf(state), `${JSON.stringify(list)}\n`);
 }

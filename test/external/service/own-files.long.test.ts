@@ -216,10 +216,25 @@ describe('the data and the secrets of a service', () => {
     },
   );
 
+  test('count as closed by the install in a copy of the folder, but not in a new checkout', async () => {
+    const [memo, copy] = [appAt(host, '/srv/memo', 8170), appAt(host, '/srv/memo-copy', 8170)];
+    await memo.create();
+    await memo.run('echo A=1 | tee .env.committed >.env.other\ngit init -q && git add .env.committed .env.other');
+    await memo.run(`chmod 644 .env\n${memo.install}\nlimpet service uninstall\ncp -a . /srv/memo-copy`);
+    await copy.run(`install -m 640 /srv/memo/.env.other .env.other\n${copy.install} --name memo --git`);
+    expect(await sharedBy('memo')).toEqual(['.env', '.env.other', 'uploads']);
+    await copy.run('limpet service uninstall');
+  });
+
   test("keep the app from starting without its secrets if their owner's sed -i has locked it out", async () => {
-    const notes = appAt(host, '/srv/notes', 8170);
-    await notes.create();
-    await notes.run(`useradd editor && chmod 644 .env && chown -R editor: .\n${notes.install}`);
+    const [first, notes] = [appAt(host, '/srv/notes', 8170), appAt(host, '/srv/notes-copy', 8170)];
+    await first.create();
+    await first.run(`useradd editor && chmod 644 .env && chown -R editor: .\n${first.install}`);
+    await first.run('runuser -u editor -- sed -i s/private/private/ .env');
+    expect(await first.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
+    // The same holds in a copy of the folder, even for a file that was edited since the last install.
+    await first.run('limpet service install\nlimpet service uninstall\necho B=1 >>.env\ncp -a . /srv/notes-copy');
+    await notes.run(`touch -d yesterday .env\n${notes.install} --name notes`);
     await notes.run('runuser -u editor -- sed -i s/private/changed/ .env');
     expect(await notes.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
     expect(await notes.get('/secret')).toBe('private');
