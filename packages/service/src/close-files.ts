@@ -88,7 +88,9 @@ export class ClosedFiles {
         changes.say(printable(`warning: all users can read ${path}${this.#explain(real, isOwn, other)}`));
     }
     if (closed.length > 0) changes.say(printable(`made private: ${closed.join(', ')}`));
-    asUser(account, () => recordClosed(this.#state, folder, this.#byInstall, changes));
+    // A recorded file fails the app's start if it is unreadable, which must not happen because of a file that a person has closed.
+    const files = this.#byInstall.filter(({ path, isCertain }) => isCertain || may(account, '-r', join(folder, path)));
+    asUser(account, () => recordClosed(this.#state, folder, files, changes));
     for (const { name } of readServices())
       if (name !== this.#plan.name) for (const line of warnOfPublicState(name)) changes.say(line);
   }

@@ -39,12 +39,12 @@ const findListed = (account: Account, state: string, folder: string): readonly C
     attempt(() => {
       const { modes, inode, seconds }: ClosedList = JSON.parse(readPresent(closedListOf(state)) ?? '{}');
       const isSameFolder = inode === inodeOf(folder);
+      // An edit keeps the group that lets the app read the file. A checkout does not.
+      const isEdited = (file: string): boolean => isSameFolder && account.groups.includes(lstatSync(file).gid);
+      const isSameFile = (path: string, file: string): boolean => seconds[path] === secondsOf(file) || isEdited(file);
       return Object.keys(modes)
         .filter((path) => attempt(() => modeOf(join(folder, path)) === modes[path], false))
-        .map((path) => ({
-          path,
-          isCertain: path in seconds && (isSameFolder || seconds[path] === secondsOf(join(folder, path))),
-        }));
+        .map((path) => ({ path, isCertain: path in seconds && isSameFile(path, join(folder, path)) }));
     }, []),
   );
 
@@ -53,14 +53,13 @@ const findListed = (account: Account, state: string, folder: string): readonly C
  * the install changes any mode.
  */
 export function findClosedByInstall(account: Account, state: string, folder: string): readonly ClosedFile[] {
-  const hasGroup = ({ path }: ClosedFile, gid: number): boolean => statOf(join(folder, path))?.gid === gid;
-  const own = findListed(account, state, folder).filter((file) => file.isCertain || hasGroup(file, account.gid));
   const inherited = globSync(closedListOf(stateFolderOf('*'))).flatMap((list) => {
     const owner = statOf(dirname(list));
     if (owner === undefined || !isAbandonedGroup(owner.gid)) return [];
-    return findListed(accountOf(owner.uid), dirname(list), folder).filter((file) => hasGroup(file, owner.gid));
+    const files = findListed(accountOf(owner.uid), dirname(list), folder);
+    return files.filter(({ path }) => statOf(join(folder, path))?.gid === owner.gid);
   });
-  return [...own, ...inherited];
+  return [...findListed(account, state, folder), ...inherited];
 }
 
 /** Call it as the service's user. */

@@ -226,6 +226,16 @@ describe('the data and the secrets of a service', () => {
     await copy.run('limpet service uninstall');
   });
 
+  test('count as closed by the install after an edit, but not after a person has replaced and closed them', async () => {
+    const log = appAt(host, '/srv/log', 8170);
+    await log.create();
+    await log.run(`echo A=1 | tee .env.edited >.env.replaced\n${log.install}\nlimpet service uninstall`);
+    await log.run('echo B=1 >>.env.edited && install -m 640 .env.edited .env.replaced');
+    await log.run(`git init -q && git add .env.edited .env.replaced\n${log.install} --git`);
+    expect(await sharedBy('log')).toEqual(['.env', '.env.replaced', 'uploads']);
+    await log.run('limpet service uninstall');
+  });
+
   test("keep the app from starting without its secrets if their owner's sed -i has locked it out", async () => {
     const [first, notes] = [appAt(host, '/srv/notes', 8170), appAt(host, '/srv/notes-copy', 8170)];
     await first.create();
@@ -233,8 +243,8 @@ describe('the data and the secrets of a service', () => {
     await first.run('runuser -u editor -- sed -i s/private/private/ .env');
     expect(await first.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
     // The same holds in a copy of the folder, even for a file that was edited since the last install.
-    await first.run('limpet service install\nlimpet service uninstall\necho B=1 >>.env\ncp -a . /srv/notes-copy');
-    await notes.run(`touch -d yesterday .env\n${notes.install} --name notes`);
+    await first.run('limpet service install\nlimpet service uninstall\ncp -a . /srv/notes-copy');
+    await notes.run(`runuser -u editor -- sed -i '$aB=1' .env\n${notes.install} --name notes`);
     await notes.run('runuser -u editor -- sed -i s/private/changed/ .env');
     expect(await notes.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
     expect(await notes.get('/secret')).toBe('private');
