@@ -2,6 +2,7 @@ import { globSync, lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { attempt } from '@limpet/core';
 import { closedListOf, isAbandonedGroup } from './access.ts';
+import { isInside } from './app-files.ts';
 import { type Changes, modeOf, readPresent, statOf } from './changes.ts';
 import { stateFolderOf } from './installed-services.ts';
 import { type Account, accountOf, asUser } from './machine.ts';
@@ -39,10 +40,11 @@ const findListed = (account: Account, state: string, folder: string): readonly C
     attempt(() => {
       const { modes, inode, seconds }: ClosedList = JSON.parse(readPresent(closedListOf(state)) ?? '{}');
       const isSameFolder = inode === inodeOf(folder);
-      // An edit keeps the group that lets the app read the file. A checkout does not.
+      // An edit in place keeps the group that lets the app read the file. A checkout does not.
       const isEdited = (file: string): boolean => isSameFolder && account.groups.includes(lstatSync(file).gid);
       const isSameFile = (path: string, file: string): boolean => seconds[path] === secondsOf(file) || isEdited(file);
       return Object.keys(modes)
+        .filter((path) => isInside(join(folder, path), folder))
         .filter((path) => attempt(() => modeOf(join(folder, path)) === modes[path], false))
         .map((path) => ({ path, isCertain: path in seconds && isSameFile(path, join(folder, path)) }));
     }, []),

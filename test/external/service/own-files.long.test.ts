@@ -195,6 +195,9 @@ describe('the data and the secrets of a service', () => {
     await draft.run('chmod 644 .env && chmod 600 .env.private && echo "idle: 1h" >limpet.config.yaml');
     await draft.run(`${draft.install}\nlimpet service uninstall\n${draft.install} --name sketch`);
     await draft.run('limpet service uninstall\nmv /srv/draft /srv/journal');
+    // The former app can write its list, and name a file there that the new user cannot look at.
+    await host.run('cd /var/lib/sketch\ninstall -o sketch -g sketch -m 600 /dev/null own && touch -d @384 own');
+    await host.run(`sed -i 's|:{|&"../../var/lib/sketch/own":384,|g' /var/lib/sketch/closed.json`);
     await journal.run(`${journal.install} --git`);
     expect(await journal.get('/secret')).toBe('private');
     expect(await journal.run('stat -Lc %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
