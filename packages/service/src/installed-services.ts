@@ -23,6 +23,8 @@ export interface Service {
   readonly test?: TestCommand;
   /** The line that builds each push, in place of the package manager. Only the hook runs it, as the service's user. */
   readonly build?: string;
+  /** The values of `--build-env`. */
+  readonly buildEnv?: readonly string[];
   /** The line that migrates the database at each push. Only the hook runs it, as the service's user. */
   readonly migration?: string;
   /** Null if the admin port is not fixed. */

@@ -147,9 +147,10 @@ ExecStopPost=-/bin/sh -c '${ifOrphans}; exec "$$@"' - ${commandLine([node, comma
 
 /** The manual's hook, for this app and this Node. */
 export function formatHook(plan: ServicePlan): string {
-  const { node, hookCommand, build, migration, test } = plan;
+  const { node, hookCommand, build, buildEnv = [], migration, test } = plan;
   const flags = test === undefined ? [] : [`--test=${test.command}`, `--test-timeout=${test.timeoutMs}ms`];
   if (build !== undefined) flags.push(`--build=${build}`);
+  flags.push(...buildEnv.map((name) => `--build-env=${name}`));
   if (migration !== undefined) flags.push(`--migrate=${migration}`);
   const receive = formatCommand([node, '--', hookCommand, 'receive', ...flags, ...deployArguments(plan)]);
   return readFileSync(packageFiles.hook, 'utf8').replace(

@@ -138,7 +138,8 @@ STATIC_ROOT, STATICFILES_DIRS = BASE_DIR / 'staticfiles', [BASE_DIR / 'assets']
     await app.run('django-admin startproject polls .\ncat /srv/settings.py >>polls/settings.py');
     await app.run(`echo 'urlpatterns = []' >polls/urls.py\necho SECRET_KEY=private >.env\n${cloneLines('polls')}`);
     await app.run(`SECRET_KEY=a sh -c '${build}'`);
-    const start = "--as-is '.venv/bin/python -m gunicorn -b 127.0.0.1:$PORT polls.wsgi' --port 8120 --env-file .env";
+    const start =
+      "--as-is '.venv/bin/python -m gunicorn -b 127.0.0.1:$PORT polls.wsgi' --port 8120 --env-file .env --build-env SECRET_KEY";
     expect(await app.run(`limpet service install ${start} --git --build '${build}'`)).toContain(`with: ${build}`);
     expect(await page()).toBe('one');
     expect(await push('polls', 'echo two >assets/name.txt')).toEqual(accepted);
@@ -148,6 +149,14 @@ STATIC_ROOT, STATICFILES_DIRS = BASE_DIR / 'staticfiles', [BASE_DIR / 'assets']
     expect(await page()).toBe('three');
     await app.run('limpet rollback --previous');
     expect(await page()).toBe('two');
+  });
+
+  test('is told which variables its build lacks after --drop build-env', async () => {
+    expect(await app.refusal('limpet service install --build-env SECRET_KEY=a', 2)).toContain('takes the name');
+    expect(await app.run('limpet service install --drop build-env')).toContain('removed --build-env SECRET_KEY');
+    const { code, output } = await push('polls', 'true');
+    expect(output).toMatch(/variables of the app: SECRET_KEY\s.*--name polls --build-env <name>.*KeyError/s);
+    expect(code).toBe(1);
   });
 
   test('keeps the command over an install, until --no-build', async () => {

@@ -386,7 +386,7 @@ describe('a service of 4.0.0 whose pushes get a test', () => {
     await host.run(`runuser -u tested -- sed -i s/more.sh/other.sh/ ${hook}`);
     expect(await app.run('limpet service install')).toMatch(/pre-receive was changed by hand/);
     expect(await host.run('cat /etc/limpet/tested.service.json')).not.toContain('other.sh');
-    expect(await app.refusal('limpet service install --no-test')).toContain(`the test is set in ${hook}`);
+    expect(await app.refusal('limpet service install --no-test')).toContain(`--test is set in ${hook}`);
     await app.run(`rm ${hook}\nlimpet service install --no-test`);
     await push('broken', 500);
     expect(await app.get('/checkout')).toBe('broken');

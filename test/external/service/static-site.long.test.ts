@@ -54,7 +54,7 @@ describe('a site of files alone', () => {
     host.write('/srv/blog.env', 'AUTHOR=ann\n');
     expect(await host.refusal(install('blog', '--static /srv/blog/dist --git'), 2)).toContain('relative to this one');
     expect(await host.refusal(install('blog', '--static dist --git --test true'), 2)).toContain('--test needs an app');
-    const build = `--build 'cp -r pages dist && echo $AUTHOR >dist/author.txt'`;
+    const build = `--build 'cp -r pages dist && echo $AUTHOR >dist/author.txt' --build-env AUTHOR`;
     await host.run(install('blog', `--static dist --domain blog.test --git --env-file /srv/blog.env ${build}`));
     await host.run('systemctl is-active limpet-front');
     expect([await curl('https://blog.test/'), await curl('https://docs.test/')]).toEqual(['one', 'docs']);

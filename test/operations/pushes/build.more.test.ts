@@ -16,14 +16,14 @@ const readVariables = (file: string): Record<string, string> =>
   );
 
 describe('the build of a push', () => {
-  test("gets the app's variables and the commit, but no preload and none of git's, and the install gets only the commit", async () => {
+  test("gets the commit and the app's public variables, and others only by --build-env, which the install gets too", async () => {
     const envFile = join(temporaryFolder(), '.env');
     write(envFile, 'NODE_ENV=production\n');
     const { at, work, sh, writeHook, useDefaultBuild, pushRelease } = await startSite(1, '--env-file', envFile);
-    useDefaultBuild();
+    useDefaultBuild('--build-env TOKEN');
     write(
       envFile,
-      'NODE_ENV=production\nAPI_URL=https://api.test\nNODE_OPTIONS=--require ./made.cjs --no-deprecation\n',
+      'NODE_ENV=production\nVITE_URL=https://api.test\nDATABASE=live\nTOKEN=t\nNODE_OPTIONS=--require ./made.cjs --no-deprecation\n',
     );
     const build = `env >build.env && touch made.cjs && (cd client && npm install) && ${linkLimpet}`;
     write(join(work, 'package.json'), JSON.stringify({ scripts: { postinstall: 'env >install.env', build } }));
@@ -34,7 +34,7 @@ describe('the build of a push', () => {
       const commit = (await sh('git rev-parse HEAD')).trim();
       const built = readVariables(at('current/build.env'));
       expect(built).toMatchObject({
-        API_URL: 'https://api.test',
+        VITE_URL: 'https://api.test',
         NODE_ENV: 'production',
         NODE_OPTIONS: '--no-deprecation',
         SOURCE_VERSION: commit,
@@ -47,17 +47,20 @@ describe('the build of a push', () => {
       return commit;
     };
 
-    expect(await pushRelease('two')).toContain('is accepted');
+    expect(await pushRelease('two')).toMatch(/variables of the app: DATABASE\s.*--build-env <name>.*is accepted/s);
+    expect(readVariables(at('current/build.env'))).not.toHaveProperty('DATABASE');
     const installed = readVariables(at('current/install.env'));
-    expect([installed.SOURCE_VERSION, installed.API_URL, installed.NODE_ENV]).toEqual([
+    expect([installed.SOURCE_VERSION, installed.TOKEN, installed.VITE_URL, installed.NODE_ENV]).toEqual([
       await expectAppVariables(),
+      't',
       undefined,
       undefined,
     ]);
 
-    writeHook(`--build '${build}'`);
+    writeHook(`--build '${build}' --build-env all`);
     expect(await pushRelease('three')).toContain('is accepted');
     await expectAppVariables();
+    expect(readVariables(at('current/build.env')).DATABASE).toBe('live');
     expect(existsSync(at('current/install.env'))).toBe(false);
   });
 

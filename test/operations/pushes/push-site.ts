@@ -52,7 +52,7 @@ export async function makeSite(files: Readonly<Record<string, string>> = {}) {
     sh,
     writeHook,
     /** Writes a hook without `--build`, which installs and builds with the package manager. */
-    useDefaultBuild: (): void => saveHook('pre-receive', 'app.mjs'),
+    useDefaultBuild: (flags = ''): void => saveHook('pre-receive', `${flags} app.mjs`),
     limpet: (...words: string[]) => runCommand(process.execPath, [limpet, ...words], { folder: work, env }),
     at: (path: string): string => join(site, path),
     push: (flags = ''): Promise<string> => sh(`git commit -q --allow-empty -m a && git push ${flags} production main`),

@@ -15,6 +15,8 @@ export interface CommandFlag {
   readonly means: string;
   /** Help and manual leave it out, because it does nothing or only Limpet itself gives it. */
   readonly isHidden?: true;
+  /** A help that does not fit the screen leaves it to `--help all`. */
+  readonly isRare?: true;
 }
 
 export interface Invocation extends Arguments {
@@ -51,6 +53,8 @@ export function flag(usage: string, means: string, kind: 'value' | 'values' | 'f
   const [name = '', placeholder = ''] = usage.split(/ (.*)/);
   return { flag: name, kind: placeholder === '' ? 'switch' : kind, placeholder, means };
 }
+
+export const rare = (one: CommandFlag): CommandFlag => ({ ...one, isRare: true });
 
 export const jsonFlag = flag('--json', 'Prints JSON instead of text.');
 

@@ -50,7 +50,7 @@ function formatPage(command: Command, width: number, form: 'short' | 'usual' | '
     form === 'usual' && clientOptions.includes(name) ? summarizeOption(name) : describeOption(name);
   const entries: readonly HelpEntry[] = [
     ...[...command.flags, ...(takesService(command) && !isShort ? [serviceFlag] : [])]
-      .filter(({ isHidden }) => !isHidden)
+      .filter(({ isHidden, isRare }) => !isHidden && !(isRare && isShort))
       .map(({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means]),
     ...(isShort ? (command.commonOptions ?? command.options).map(summarizeOption) : command.options.map(entryOf)),
     isShort ? ['--help all', 'Shows all options and examples in full.'] : ['-h, --help', 'Shows this text.'],

@@ -1,5 +1,5 @@
 import { testTimeoutFlag } from '@limpet/cli-base/deploy-test/test-runner';
-import { type Command, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { type Command, flag, type Invocation, rare, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
 import { httpPort } from '@limpet/core';
@@ -66,20 +66,25 @@ export const service: Command = {
     ),
     flag(
       '--build <command>',
-      "With --git: the command that builds each push. It replaces the npm, pnpm or Yarn install and the build script, and runs in the new release with the app's variables.",
+      'With --git: the command that builds each push. It replaces the npm, pnpm or Yarn install and the build script, and runs in the new release.',
     ),
-    flag('--no-build', 'Removes the --build command.'),
+    rare(flag('--no-build', 'Removes the --build command.')),
+    flag(
+      '--build-env <name>',
+      'With --git: passes this variable to the build. The step that installs dependencies gets it too, and the flag may be repeated. With all, the build gets every variable of the app. By default, it gets NODE_ENV, the variables of tools, and public ones such as VITE_*.',
+      'values',
+    ),
     flag(
       '--test <command>',
       'With --git: the test that each push has to pass. It runs as with limpet deploy --test, but in the new release and as the user of the service.',
     ),
     testTimeoutFlag,
-    flag('--no-test', 'Removes the --test command.'),
+    rare(flag('--no-test', 'Removes the --test command.')),
     flag(
       '--migrate <command>',
       'With --git: the migration that each push runs. It runs as with limpet run, but in the new release, before the test.',
     ),
-    flag('--no-migrate', 'Removes the --migrate command.'),
+    rare(flag('--no-migrate', 'Removes the --migrate command.')),
     flag('--user <login>', "Runs the service as this existing user. It gets that user's home and Node."),
     flag('--print', 'Prints the files instead of changing anything.'),
   ],
@@ -131,6 +136,7 @@ async function install(call: Invocation): Promise<void> {
   for (const line of describeJobs(settings.job, installed?.start.flags['--job'] ?? [])) screen.raw(line);
   for (const line of installed === undefined ? [] : describeDropped(installed, plan)) screen.raw(line);
   if (plan.build !== undefined) screen.raw(`  builds each push with: ${plan.build}`);
+  if (plan.buildEnv !== undefined) screen.raw(`  passes to each build: ${plan.buildEnv.join(', ')}`);
   if (installed?.build !== undefined && installed.build !== plan.build)
     screen.raw(`  this has removed the build command ${installed.build}`);
   if (plan.migration !== undefined) screen.raw(`  migrates at each push with: ${plan.migration}`);

@@ -23,8 +23,6 @@ export interface FileChanges {
   readonly hasNewAddress: boolean;
 }
 
-const stepNames = { '--build': 'build', '--migrate': 'migration', '--test': 'test' } as const;
-
 export const isUnit = ({ path }: ServiceFile): boolean => path.startsWith(unitsFolder);
 
 const isPushHook = ({ path }: ServiceFile, { name }: ServicePlan): boolean => isInside(path, repositoryOf(name));
@@ -49,7 +47,7 @@ export function compareFiles(install: InstallContext, hookCommand: string, accou
   const editedHook = edited.find((file) => isPushHook(file, plan));
   if (hookFlag !== null && editedHook !== undefined)
     throw serviceError(
-      `the ${stepNames[hookFlag]} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it again`,
+      `${hookFlag} is set in ${editedHook.path}, which differs from what Limpet has recorded: edit the ${hookFlag} of limpet receive there, or delete the file so that Limpet writes it again`,
     );
   const files = all.filter((file) => !edited.includes(file));
   const outdated = files.filter((file) => asOwner(file, plan, account, () => readPresent(file.path)) !== file.text);

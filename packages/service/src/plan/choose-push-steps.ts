@@ -11,6 +11,7 @@ const flagsOfSteps = {
   '--test': ['--test', '--test-timeout', '--no-test'],
   '--migrate': ['--migrate', '--no-migrate'],
   '--build': ['--build', '--no-build'],
+  '--build-env': ['--build-env'],
 } as const;
 
 export const pushStepFlags: readonly string[] = Object.values(flagsOfSteps).flat();
@@ -22,13 +23,21 @@ export function choosePushSteps(
   installed: InstalledService | undefined,
   settings: Settings,
   hasReleases: boolean,
-): Pick<Service, 'build' | 'migration' | 'test'> {
+): Pick<Service, 'build' | 'buildEnv' | 'migration' | 'test'> {
   const test = chooseTest(call, installed, settings, hasReleases);
   const line = (flag: LineFlag, given: string | undefined, former: string | undefined): string | undefined =>
     chooseLine(call, flag, given, former, hasReleases);
   const migration = line('--migrate', readMigration(call), installed?.migration);
-  const build = line('--build', readBuild(call), installed?.build);
-  return { ...(test && { test }), ...(migration && { migration }), ...(build && { build }) };
+  const asked = readBuild(call);
+  const build = line('--build', asked.line, installed?.build);
+  if (asked.buildEnv.length > 0 && !hasReleases) throw usageError('--build-env is for the pushes of --git');
+  const buildEnv = hasReleases ? [...new Set([...(installed?.buildEnv ?? []), ...asked.buildEnv])] : [];
+  return {
+    ...(test && { test }),
+    ...(migration && { migration }),
+    ...(build && { build }),
+    ...(buildEnv.length > 0 && { buildEnv }),
+  };
 }
 
 /** A flag of the hook that the command line sets or removes. */
@@ -58,7 +67,7 @@ function chooseTest(
   return test;
 }
 
-type LineFlag = Exclude<HookFlag, '--test'>;
+type LineFlag = '--migrate' | '--build';
 
 /** The line of a migration or a build stays as the test does. */
 function chooseLine(

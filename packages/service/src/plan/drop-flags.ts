@@ -69,6 +69,10 @@ function applyDrop({ call, kept }: Remainder<InstalledService>, text: string): R
     const path = value && relative(kept.folder, resolve(kept.folder, value));
     return { call, kept: { ...kept, [pathLists[flag]]: without(kept[pathLists[flag]] ?? [], path) } };
   }
+  if (flag === '--build-env') {
+    // The flag without a value shows that the command line changes the hook.
+    return { ...typedAs(flag, []), kept: { ...kept, buildEnv: without(kept.buildEnv ?? []) } };
+  }
   const own = ownersFlagsOf(kept)[flag];
   if (own === undefined && flag in kept.start.flags)
     throw refuse(`is not possible, because ${kept.chosenFlags?.includes(flag) ? 'the install' : '--domain'} sets it`);
@@ -101,7 +105,7 @@ const formatFlag = (flag: string, values: readonly string[]): string =>
 
 function describeFlags(service: Service): string {
   const lists = Object.entries(pathLists).flatMap(([flag, field]) => (service[field]?.length ? flag : []));
-  const flags = [...Object.keys(ownersFlagsOf(service)), ...lists];
+  const flags = [...Object.keys(ownersFlagsOf(service)), ...lists, ...(service.buildEnv ? ['--build-env'] : [])];
   return `the service has ${flags.join(', ') || 'no flag to drop'}`;
 }
 
@@ -118,7 +122,10 @@ export function describeDropped(installed: Service, plan: Service): readonly str
       .filter((path) => !plan[field]?.includes(path))
       .map((path) => `  this has removed ${formatFlag(flag, [path])}. ${describeRemains(plan, path)}`),
   );
-  return [...flags, ...paths];
+  const variables = (installed.buildEnv ?? [])
+    .filter((name) => !plan.buildEnv?.includes(name))
+    .map((name) => `  this has removed --build-env ${name}`);
+  return [...flags, ...paths, ...variables];
 }
 
 const describeRemains = (plan: Service, path: string): string =>

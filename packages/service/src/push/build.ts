@@ -2,7 +2,8 @@ import { delimiter, join } from 'node:path';
 import { readManifest } from '@limpet/cli-base/app/app-file';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, printable } from '@limpet/core';
+import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,
   findLockFile,
@@ -12,22 +13,28 @@ import {
 } from './package-manager.ts';
 import type { PushSite } from './site.ts';
 
+/** What the flags of the hook say about the build. */
+export interface BuildOptions {
+  /** The owner's command, which replaces the install and the build script. */
+  readonly line: string | undefined;
+  readonly buildEnv: readonly string[];
+}
+
 export interface BuildRequest {
   readonly site: PushSite;
   readonly commit: string;
-  /** The owner's command, which replaces the install and the build script. */
-  readonly build: string | undefined;
+  readonly build: BuildOptions;
   /** Rejects with a LimpetError if the variables cannot be read. */
   readAppVariables(release: string): Promise<NodeJS.ProcessEnv>;
   say(line: string): void;
 }
 
-/** Undefined without `--build`. Throws LIMPET_USAGE. */
-export function readBuild({ flags }: Pick<Invocation, 'flags'>): string | undefined {
+/** Throws LIMPET_USAGE. */
+export function readBuild({ flags }: Pick<Invocation, 'flags'>): BuildOptions {
   const [line] = flags.get('--build') ?? [];
   // An empty command exits with 0, and may come from a variable that is not set.
   if (line?.trim() === '') throw usageError('--build needs a command. To build nothing, use --build true');
-  return line;
+  return { line, buildEnv: readBuildEnv({ flags }) };
 }
 
 /** Builds the release, which has the files of the commit. Returns why that has failed, or null. `files` lists those files. */
@@ -37,9 +44,9 @@ export async function buildRelease(
   files: readonly string[],
 ): Promise<string | null> {
   try {
-    return request.build === undefined
+    return request.build.line === undefined
       ? await buildPackage(request, release, files)
-      : await runOwnBuild(request, release, files, request.build);
+      : await runOwnBuild(request, release, files, request.build.line);
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
     return `the build cannot start: ${error.message}`;
@@ -47,7 +54,7 @@ export async function buildRelease(
 }
 
 async function runOwnBuild(request: BuildRequest, release: string, files: readonly string[], line: string) {
-  const app = await readBuildVariables(request, release, [line, ...files]);
+  const app = prepareBuild(request, await readVariables(request, release), [line, ...files]);
   // The command may install these programs itself.
   const PATH = joinPaths(join(release, 'node_modules/.bin'), app.PATH, process.env.PATH);
   request.say(`Building with: ${line}`);
@@ -60,6 +67,9 @@ async function buildPackage(request: BuildRequest, release: string, files: reado
   if (manifest === null) return null;
   const lockFile = findLockFile(release);
   if (lockFile === undefined && hasDependencies(manifest)) return missingLockFile;
+  const script = manifest.scripts?.build;
+  const variables =
+    typeof script === 'string' || namesVariable(request.build.buildEnv) ? await readVariables(request, release) : null;
   if (lockFile !== undefined) {
     const { manager } = lockFile;
     const ask = (...words: readonly string[]) => site.run(release, words, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -67,12 +77,12 @@ async function buildPackage(request: BuildRequest, release: string, files: reado
     const install = frozenInstallOf(manager, () => String(ask(manager, '--version').stdout));
     say(`Installing with: ${formatCommand(install)}`);
     // With NODE_ENV=production, some package managers skip the development dependencies.
-    const failure = runStep(request, release, install, { NODE_ENV: undefined });
-    if (failure !== null) return failure;
+    const failure = runStep(request, release, install, { ...variables?.install, NODE_ENV: undefined });
+    if (failure !== null)
+      return `${failure}. If ${manager} needs one of the app's variables, such as the token of a private registry, ${adviseFlag(site, '--build-env <name>')}`;
   }
-  const script = manifest.scripts?.build;
-  if (typeof script !== 'string') return null;
-  const app = await readBuildVariables(request, release, [script, ...files]);
+  if (typeof script !== 'string' || variables === null) return null;
+  const app = prepareBuild(request, variables, [script, ...files]);
   const command = [lockFile?.manager ?? 'npm', 'run', 'build'];
   say(`Building with: ${formatCommand(command)}`);
   // The script needs the same Node and the same package manager as the install.
@@ -86,23 +96,38 @@ function runStep({ site, commit }: BuildRequest, release: string, words: readonl
 
 const joinPaths = (...paths: readonly (string | undefined)[]): string => paths.filter(Boolean).join(delimiter);
 
-/** `texts` are the build's command and the names of its files. */
-async function readBuildVariables(
-  request: BuildRequest,
-  release: string,
-  texts: readonly string[],
-): Promise<NodeJS.ProcessEnv> {
+/** How the owner gives the hook another flag. */
+export const adviseFlag = ({ service }: PushSite, flag: string): string =>
+  service === undefined
+    ? `add ${flag} to limpet receive in the hook`
+    : `run on the server, as root: limpet service install --name ${service.name} ${flag}`;
+
+async function readVariables(request: BuildRequest, release: string): Promise<BuildVariables> {
   const app = await request.readAppVariables(release);
   const { withoutPreloads } = await import('@limpet/supervisor');
-  // These describe the cluster that serves. A build that starts a server must not try the site's port or run directory.
-  const own = Object.entries(app).filter(([name]) => !/^(?:LIMPET_\w+|PORT)$/.test(name));
+  // A preloaded module may not exist until the build has installed or compiled it.
+  const usable = { ...app, NODE_OPTIONS: withoutPreloads(app.NODE_OPTIONS) };
+  const variables = chooseBuildVariables(usable, request.build.buildEnv, process.env);
+  if (variables.missing.length > 0)
+    request.say(`warning: --build-env names variables that the app does not have: ${variables.missing.join(', ')}`);
+  return variables;
+}
+
+/** Says what the build does not get, and returns its variables. `texts` are the build's command and the names of its files. */
+function prepareBuild(
+  { site, say }: BuildRequest,
+  { build, withheld }: BuildVariables,
+  texts: readonly string[],
+): NodeJS.ProcessEnv {
+  if (withheld.length > 0) {
+    say(`The build does not get these variables of the app: ${printable(withheld.join(', '))}`);
+    say(`To pass one, ${adviseFlag(site, '--build-env <name>')}`);
+  }
   return {
     // An install inside the build needs the development dependencies, in spite of NODE_ENV=production.
     npm_config_include: 'dev',
     // Yarn 1 and pnpm 9 know only this variable, about which npm prints a warning.
     ...(texts.some((text) => /yarn|pnpm/.test(text)) && { NPM_CONFIG_PRODUCTION: 'false' }),
-    ...Object.fromEntries(own),
-    // A preloaded module may not exist until the build has installed or compiled it.
-    ...(app.NODE_OPTIONS !== undefined && { NODE_OPTIONS: withoutPreloads(app.NODE_OPTIONS) }),
+    ...build,
   };
 }
