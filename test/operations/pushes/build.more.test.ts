@@ -1,4 +1,4 @@
-import { chmodSync, existsSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import { chmodSync, existsSync, globSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { temporaryFolder } from '../../support/cluster.ts';
@@ -99,14 +99,18 @@ describe('the build of a push', () => {
     expect(await pushWith()).toContain('its package.json cannot be read');
   });
 
-  test('does nothing without a package.json, and fails with the command of --build', async () => {
-    const { sh, push, writeHook, useDefaultBuild } = await makeSite();
+  test('does nothing without a package.json, and fails with the command of --build, whose temporary folder is its own', async () => {
+    const { at, sh, push, writeHook, useDefaultBuild } = await makeSite();
     useDefaultBuild();
     await sh(`git rm -qf package.json && ${linkLimpet} && git add -f node_modules`);
     const output = await push();
     expect(output).toContain('is accepted');
     expect(output).not.toMatch(/Installing|Building/);
-    writeHook("--build 'exit 3'");
+    // As a killed push leaves it.
+    write(at('build-tmp-killed/cache'), '');
+    writeHook(`--build 'ls -A $TMPDIR >${at('seen')}; touch $TMPDIR/cache; echo $TMPDIR >>${at('seen')}; exit 3'`);
     expect(await push()).toContain('the build has failed');
+    expect(readFileSync(at('seen'), 'utf8')).toMatch(/^\S+\/build-tmp-\w+\n$/);
+    expect(globSync(at('build-tmp-*'))).toEqual([]);
   });
 });

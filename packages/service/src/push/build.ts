@@ -1,8 +1,10 @@
+import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { readManifest } from '@limpet/cli-base/app/app-file';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
-import { LimpetError, printable } from '@limpet/core';
+import { attempt, LimpetError, printable } from '@limpet/core';
+import { tryProgram } from '../machine.ts';
 import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,
@@ -29,6 +31,13 @@ export interface BuildRequest {
   say(line: string): void;
 }
 
+interface Build extends BuildRequest {
+  /** Its TMPDIR. Tools such as Hugo keep a cache under a fixed name there, which in /tmp may belong to another user. */
+  readonly temporary: string;
+}
+
+const temporaryPrefix = 'build-tmp-';
+
 /** Throws LIMPET_USAGE. */
 export function readBuild({ flags }: Pick<Invocation, 'flags'>): BuildOptions {
   const [line] = flags.get('--build') ?? [];
@@ -43,17 +52,32 @@ export async function buildRelease(
   release: string,
   files: readonly string[],
 ): Promise<string | null> {
+  const { site, build } = request;
+  // A killed push has left its folder.
+  removeTemporaryFolders(site);
+  const started = { ...request, temporary: mkdtempSync(join(site.folder, temporaryPrefix)) };
   try {
-    return request.build.line === undefined
-      ? await buildPackage(request, release, files)
-      : await runOwnBuild(request, release, files, request.build.line);
+    return build.line === undefined
+      ? await buildPackage(started, release, files)
+      : await runOwnBuild(started, release, files, build.line);
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
     return `the build cannot start: ${error.message}`;
+  } finally {
+    removeTemporaryFolders(site);
   }
 }
 
-async function runOwnBuild(request: BuildRequest, release: string, files: readonly string[], line: string) {
+function removeTemporaryFolders({ folder }: PushSite): void {
+  for (const name of globSync(`${temporaryPrefix}??????`, { cwd: folder })) {
+    // Go makes its folders read-only.
+    tryProgram(['chmod', '-R', 'u+rwX', join(folder, name)]);
+    // A daemon of the build may still write there. The next push tries again.
+    attempt(() => rmSync(join(folder, name), { recursive: true, force: true }), undefined);
+  }
+}
+
+async function runOwnBuild(request: Build, release: string, files: readonly string[], line: string) {
   const app = prepareBuild(request, await readVariables(request, release), [line, ...files]);
   // The command may install these programs itself.
   const PATH = joinPaths(join(release, 'node_modules/.bin'), app.PATH, process.env.PATH);
@@ -61,7 +85,7 @@ async function runOwnBuild(request: BuildRequest, release: string, files: readon
   return runStep(request, release, ['/bin/sh', '-c', line], { ...app, PATH });
 }
 
-async function buildPackage(request: BuildRequest, release: string, files: readonly string[]) {
+async function buildPackage(request: Build, release: string, files: readonly string[]) {
   const { site, say } = request;
   const manifest = readManifest(release);
   if (manifest === null) return null;
@@ -89,8 +113,15 @@ async function buildPackage(request: BuildRequest, release: string, files: reado
   return runStep(request, release, command, { ...app, PATH: joinPaths(process.env.PATH, app.PATH) });
 }
 
-function runStep({ site, commit }: BuildRequest, release: string, words: readonly string[], env: NodeJS.ProcessEnv) {
-  const { status, error } = site.run(release, words, { env: { ...env, PWD: release, SOURCE_VERSION: commit } });
+function runStep(
+  { site, commit, temporary }: Build,
+  release: string,
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+) {
+  const { status, error } = site.run(release, words, {
+    env: { ...env, PWD: release, TMPDIR: temporary, SOURCE_VERSION: commit },
+  });
   return status === 0 ? null : `the build has failed${error === undefined ? '' : ` (${error.message})`}`;
 }
 
