@@ -16,7 +16,7 @@ const requestOf = (fields: Fields = {}) =>
     sessionHeader: fields['X-Session'],
   }) as RequestHead;
 const ofNode = (configured: Fields, response: Fields, request?: Fields): HeaderLines =>
-  new ResponseHeaders(configured).ofNode(linesOf(response), requestOf(request));
+  new ResponseHeaders(configured).ofNode(200, linesOf(response), requestOf(request));
 
 describe('a configured Cache-Control', () => {
   const cached = 'public, max-age=60';
@@ -43,11 +43,12 @@ describe('a configured Cache-Control', () => {
 
   test("applies to an upstream's response whatever cookies the request has", () => {
     const headers = new ResponseHeaders({ 'Cache-Control': cached });
-    expect(headers.ofUpstream(linesOf({}), requestOf({ Cookie: 'a=1' })).list).toEqual(['Cache-Control', cached]);
+    expect(headers.ofUpstream(200, linesOf({}), requestOf({ Cookie: 'a=1' })).list).toEqual(['Cache-Control', cached]);
   });
 
   test("keeps an upstream's response to a request with Authorization private", () => {
     const lines = new ResponseHeaders({ 'Cache-Control': cached }).ofUpstream(
+      200,
       linesOf({}),
       requestOf({ Authorization: 'Bearer 1' }),
     );
@@ -90,9 +91,9 @@ test('no configured header lets a shared cache store a private response', async 
     fc.property(configured, response, (edits, fields) => {
       const headers = new ResponseHeaders(edits);
       for (const lines of [
-        headers.ofNode(linesOf(fields), requestOf()),
-        headers.ofUpstream(linesOf(fields), requestOf()),
-        HeaderLines.ofList(headers.ofOwn(linesOf(fields).list, true)),
+        headers.ofNode(200, linesOf(fields), requestOf()),
+        headers.ofUpstream(200, linesOf(fields), requestOf()),
+        HeaderLines.ofList(headers.ofOwn(200, linesOf(fields).list, true)),
       ]) {
         const header = (name: string): string => lines.all(name).join();
         expect(invitesSharedCaches({ headerNames: lines.names, header }, 0)).toBe(false);
@@ -115,11 +116,32 @@ describe('a configured policy', () => {
   test("changes neither the policy nor the type of Limpet's own response", () => {
     const file = [policy, "script-src 'none'", 'Content-Type', 'image/png', 'X-Content-Type-Options', 'nosniff'];
     const headers = new ResponseHeaders({ [policy]: '', 'Content-Type': 'text/html', 'X-Content-Type-Options': '' });
-    expect(headers.ofOwn(file, true)).toEqual(file);
+    expect(headers.ofOwn(200, file, true)).toEqual(file);
   });
 });
 
 test('a configured Vary replaces all but the one that keeps users apart', () => {
   expect(ofNode({ Vary: 'Origin' }, { Vary: 'Accept' }).all('vary')).toEqual(['Origin']);
   expect(ofNode({ Vary: 'Origin' }, { Vary: 'Accept, Cookie' }).all('vary')).toEqual(['Accept, Cookie', 'Origin']);
+});
+
+test.each([
+  ['Cache-Control', 'public, max-age=31536000, immutable', false],
+  ['Cache-Control', 'private, max-age=60', false],
+  ['Cache-Control', 'max-age=0, s-maxage=60', false],
+  ['Cache-Control', 'public', false],
+  ['CDN-Cache-Control', 'max-age=60', false],
+  ['Expires', 'Fri, 01 Jan 2100 00:00:00 GMT', false],
+  ['Cache-Control', 'no-store', true],
+  ['Cache-Control', 'public, max-age=0, must-revalidate', true],
+  ['Cache-Control', 'private', true],
+  ['X-Frame-Options', 'DENY', true],
+])('a configured %s: %s reaches an error: %s', (name, value, isSent) => {
+  const headers = new ResponseHeaders({ [name]: value });
+  for (const status of [304, 400, 404, 503]) {
+    const wanted = isSent || status < 400 ? [name, value] : [];
+    expect(headers.ofNode(status, linesOf({}), requestOf()).list).toEqual(wanted);
+    expect(headers.ofUpstream(status, linesOf({}), requestOf()).list).toEqual(wanted);
+    expect(headers.ofOwn(status, [], true)).toEqual(wanted);
+  }
 });

@@ -74,6 +74,13 @@ function restrictControl(own: string, wanted: string): string {
   return forOneUser(wanted, says(own, /^no-cache$/i));
 }
 
+/** Whether a cache may reuse a response with this header without asking. */
+function allowsCaching([name, value]: Entries[number]): boolean {
+  if (!isAboutCaching(canonical(name)) || value === '' || says(value, /^no-(?:store|cache)$/i)) return false;
+  if (says(value, /^(?:max-age|s-maxage|stale-[a-z-]+)="?0*[1-9]/i)) return true;
+  return !says(value, /^(?:private|0|-1|max-age="?0+"?)$/i);
+}
+
 /** The edits for one scheme and one kind of response. */
 class ResponseEdits {
   readonly #shared: HeaderEdits;
@@ -108,39 +115,45 @@ class ResponseEdits {
   }
 }
 
-/** `--response-header`. No value lets a cache share a private response, and none removes a sandbox. */
+/** `--response-header`. No value lets a cache share a private response or keep an error, and none removes a sandbox. */
 export class ResponseHeaders {
-  readonly #relayed: readonly [plain: ResponseEdits, secure: ResponseEdits];
-  readonly #own: readonly [plain: ResponseEdits, secure: ResponseEdits];
+  readonly #entries: Entries;
+  /** For each kind of response that has occurred. */
+  readonly #edits: (ResponseEdits | undefined)[] = [];
 
   constructor(headers: ConfiguredHeaders) {
-    const secure = Object.entries(headers);
-    // RFC 6797 §7.2 forbids this header over plain HTTP.
-    const plain = secure.filter(([name]) => name.toLowerCase() !== 'strict-transport-security');
-    const ownEdits = (entries: Entries): ResponseEdits =>
-      new ResponseEdits(
-        entries.filter(([name, value]) => !describesBody(canonical(name)) || /^nosniff$/i.test(value)),
-        isOwnPolicy,
-      );
-    this.#relayed = [new ResponseEdits(plain, protectsUsers), new ResponseEdits(secure, protectsUsers)];
-    this.#own = [ownEdits(plain), ownEdits(secure)];
+    this.#entries = Object.entries(headers);
   }
 
   /** The response to a request with Authorization is private by default (RFC 9111 §3.5). */
-  ofUpstream(lines: HeaderLines, request: RequestHead): HeaderLines {
-    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, request.lines.has('authorization'));
+  ofUpstream(status: number, lines: HeaderLines, request: RequestHead): HeaderLines {
+    return this.#editsFor(status, false, usesTls(request)).apply(lines, request.lines.has('authorization'));
   }
 
   /** Most apps do not mark a signed-in user's page as private, because no cache would store it without the configured header. */
-  ofNode(lines: HeaderLines, request: RequestHead): HeaderLines {
+  ofNode(status: number, lines: HeaderLines, request: RequestHead): HeaderLines {
     const { cookie, sessionHeader } = request;
     const hasCredentials = (cookie ?? sessionHeader) !== undefined || request.lines.has('authorization');
-    return this.#relayed[usesTls(request) ? 1 : 0].apply(lines, hasCredentials);
+    return this.#editsFor(status, false, usesTls(request)).apply(lines, hasCredentials);
   }
 
   /** For a response that the balancer makes. `lines`: alternating name and value. */
-  ofOwn(lines: readonly string[], isSecure: boolean): readonly string[] {
-    return this.#own[isSecure ? 1 : 0].apply(HeaderLines.ofList(lines)).list;
+  ofOwn(status: number, lines: readonly string[], isSecure: boolean): readonly string[] {
+    return this.#editsFor(status, true, isSecure).apply(HeaderLines.ofList(lines)).list;
+  }
+
+  #editsFor(status: number, isOwn: boolean, isSecure: boolean): ResponseEdits {
+    const isError = status >= 400;
+    const kind = Number(isError) + 2 * Number(isOwn) + 4 * Number(isSecure);
+    this.#edits[kind] ??= new ResponseEdits(
+      this.#entries
+        // RFC 6797 §7.2 forbids this header over plain HTTP.
+        .filter(([name]) => isSecure || canonical(name) !== 'strict-transport-security')
+        .filter(([name, value]) => !isOwn || !describesBody(canonical(name)) || /^nosniff$/i.test(value))
+        .filter((entry) => !isError || !allowsCaching(entry)),
+      isOwn ? isOwnPolicy : protectsUsers,
+    );
+    return this.#edits[kind];
   }
 }
 
@@ -154,7 +167,9 @@ export const pageWithHeaders = (
   settings: WithResponseHeaders | null | undefined,
   isSecure: boolean,
 ): Page =>
-  settings?.responseHeaders ? { ...page, lines: settings.responseHeaders.ofOwn(page.lines, isSecure) } : page;
+  settings?.responseHeaders
+    ? { ...page, lines: settings.responseHeaders.ofOwn(page.status, page.lines, isSecure) }
+    : page;
 
 /** Adds the headers to a response that the balancer writes to `down`. */
 export function withHeaders(
@@ -164,7 +179,7 @@ export function withHeaders(
 ): OwnResponse {
   if (!responseHeaders) return down;
   return {
-    head: (status, statusText, lines) => down.head(status, statusText, responseHeaders.ofOwn(lines, isSecure)),
+    head: (status, statusText, lines) => down.head(status, statusText, responseHeaders.ofOwn(status, lines, isSecure)),
     write: (chunk) => down.write(chunk),
     end: () => down.end(),
   };

@@ -85,7 +85,8 @@ export class PoolRewrites {
   response(response: ResponseHead, head: RequestHead, address: UpstreamAddress): void {
     if (this.#isMapped || (response.status !== 200 && response.fields.has('location')))
       response.fields = this.#reverseAll(response.lines, this.#mapping(head, address));
-    if (this.responseHeaders !== null) response.fields = this.responseHeaders.ofUpstream(response.fields, head);
+    if (this.responseHeaders !== null)
+      response.fields = this.responseHeaders.ofUpstream(response.status, response.fields, head);
   }
 
   #reverseAll(lines: readonly string[], mapping: UrlMapping): HeaderLines {

@@ -1,21 +1,29 @@
 import { placementRingOf, servingVersionSlot } from '@limpet/core';
+import { AssetDownstream } from '../compression/asset-downstream.ts';
+import { dependsOnCoding, withVary } from '../compression/negotiation.ts';
 import { usesTls } from '../http/configured-headers.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { ResponseHead } from '../http/response-head.ts';
+import type { Pools } from '../pools/pools.ts';
+import { isPoolFile } from '../rules/choose-pool.ts';
 import { classifyRequest } from '../rules/page-requests.ts';
 import { emptyResponse, planResponse, sendFile } from '../static/send-file.ts';
-import { isBelowPrefix, type StaticSite } from '../static/static-site.ts';
-import { decodePath } from '../static/withheld-files.ts';
+import type { StaticSite } from '../static/static-site.ts';
+import { decodePath, isBelowPrefix, mergeSlashes } from '../static/url-paths.ts';
 import type { MoveContext } from './kept-versions.ts';
 import type { ProxyRequest } from './request.ts';
 import type { FinalResult } from './results.ts';
 import { VersionRoute } from './version-route.ts';
 
 const forOneYear = 'max-age=31536000, immutable';
+/** A browser guesses the type of a response that has none. */
+const scriptableType = /html|xml|xsl|multipart|unknown|^[^/]*$|\*/i;
+
+type FileContext = MoveContext & { readonly pools: Pools };
 
 /** One GET or HEAD in the folders of `--static`. Its methods resolve with null if they have no file, and have sent nothing. */
 export class FileRoute {
-  readonly #context: MoveContext;
+  readonly #context: FileContext;
   readonly #request: ProxyRequest;
   readonly #site: StaticSite;
   /** The path as the client has written it. */
@@ -25,7 +33,7 @@ export class FileRoute {
   /** No app or upstream would take the request. */
   readonly #isAlone: boolean;
 
-  constructor(context: MoveContext, request: ProxyRequest, site: StaticSite, isAlone: boolean) {
+  constructor(context: FileContext, request: ProxyRequest, site: StaticSite, isAlone: boolean) {
     const target = request.head.path;
     const queryAt = target.indexOf('?');
     this.#context = context;
@@ -57,6 +65,13 @@ export class FileRoute {
     return (this.isSpaRoute ? await this.serveSpa() : null) ?? (await this.#send('/404.html', 404));
   }
 
+  /** For the app's response. An app that still serves the uploads itself accepts paths that Limpet does not, and files that it withholds. */
+  sandboxUpload(head: ResponseHead): void {
+    if (head.status !== 200 && head.status !== 206) return;
+    if (scriptableType.test(head.fields.first('content-type') ?? '') && this.#site.namesUpload(this.#written))
+      head.fields = HeaderLines.ofList([...head.lines, 'Content-Security-Policy', 'sandbox']);
+  }
+
   /** Sends the `index.html` of the longest prefix that has one. */
   async serveSpa(): Promise<FinalResult | null> {
     for (const page of this.#spaPages) {
@@ -82,22 +97,32 @@ export class FileRoute {
     if (exact !== null || !this.#hasPages(path)) return exact;
     const page = await this.#send(`${path}.html`, 200, true);
     if (page !== null) return page;
-    if ((await this.#site.find(`${path}/index.html`, [this.#versionSlot], this.#context.log)) === null) return null;
-    // Relative links in the folder's page need the slash.
-    const location = `${this.#written}/${this.#request.head.path.slice(this.#written.length)}`;
+    if (this.#belongsToPool(`${path}/index.html`)) return null;
+    const index = await this.#site.find(`${path}/index.html`, [this.#versionSlot], this.#context.log);
+    if (index === null) return null;
+    if (index !== 'changed') index.reader.close();
+    // Relative links in the folder's page need the slash. Two slashes at the start would name another host.
+    const location = `${mergeSlashes(this.#written)}/${this.#request.head.path.slice(this.#written.length)}`;
     const { head } = emptyResponse(301, ['Location', location, 'Cache-Control', 'no-cache', 'Content-Length', '0']);
     this.#addHeaders(head);
     return { kind: 'buffered', head, body: [] };
   }
 
+  /** A pool may ask for a sign-in, however the client spells the path. */
+  #belongsToPool(name: string): boolean {
+    const { served } = this.#context.pools;
+    return served.length > 0 && isPoolFile(served, this.#request.head.host, name);
+  }
+
   #addHeaders(head: ResponseHead): void {
     const { settings, head: asked } = this.#request;
     if (settings.responseHeaders !== null)
-      head.fields = HeaderLines.ofList(settings.responseHeaders.ofOwn(head.lines, usesTls(asked)));
+      head.fields = HeaderLines.ofList(settings.responseHeaders.ofOwn(head.status, head.lines, usesTls(asked)));
   }
 
   /** `isOwn`: the file is that of the URL, and does not stand in for a missing one. */
   async #send(name: string, status: 200 | 404, isOwn = false): Promise<FinalResult | null> {
+    if (isOwn && this.#belongsToPool(name)) return null;
     const request = this.#request;
     const { versions, immutable, hasNodes } = request.settings;
     const isPage = name.endsWith('.html');
@@ -108,16 +133,24 @@ export class FileRoute {
     const others = this.#site.isSplit && !isPage ? versions.assetVersionSlots : [];
     const isImmutable = isOwn && immutable.some((prefix) => prefix === '/' || isBelowPrefix(name, prefix));
     const caching = isImmutable ? forOneYear : this.#site.isSplit ? 'private, no-cache' : 'no-cache';
-    // A build may replace the file between its lookup and its first read.
+    // A build may overwrite the file between its lookup and its first read.
     for (let tries = 0; tries < 3; tries++) {
-      const file = await this.#site.find(name, [...new Set([versionSlot, ...others])], this.#context.log);
-      if (file === null) return null;
-      const { head, span } = planResponse(request.head, file, status, caching);
+      const found = await this.#site.find(name, [...new Set([versionSlot, ...others])], this.#context.log);
+      if (found === null) return null;
+      if (found === 'changed') continue;
+      using _reader = found.reader;
+      const { head, span } = planResponse(request.head, found.file, status, caching);
       this.#addHeaders(head);
+      if (
+        head.status === 304 &&
+        request.down instanceof AssetDownstream &&
+        dependsOnCoding(head.fields, found.file.size)
+      )
+        head.fields = withVary(head.fields);
       // The page's later requests must reach the same version, as they do after a page of the app.
       route?.setCookies(head, versionSlot, this.#ignoresDraw);
       if (span === null) return { kind: 'buffered', head, body: [] };
-      const kind = await sendFile(request.down, file, head, span);
+      const kind = await sendFile(request.down, found, head, span);
       if (kind !== 'changed') return { kind };
     }
     return { kind: 'page', code: 'LIMPET_NOT_EXECUTED', outcome: 'not-executed', retryAfter: 1 };

@@ -16,6 +16,6 @@ export function decideNameRedirect({ head, settings, responseHeaders }: ProxyReq
   const port = /:\d+$/.exec(head.host)?.[0] ?? '';
   const location = `${isSecure ? 'https' : 'http'}://${nameRedirect.to}${port}${head.path}`;
   const lines = ['Location', location, 'Content-Length', '0', 'Cache-Control', caching];
-  const fields = HeaderLines.ofList(responseHeaders?.ofOwn(lines, isSecure) ?? lines);
+  const fields = HeaderLines.ofList(responseHeaders?.ofOwn(308, lines, isSecure) ?? lines);
   return { kind: 'buffered', head: new ResponseHead(308, '', fields, 0, 0), body: [] };
 }

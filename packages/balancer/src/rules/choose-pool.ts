@@ -1,3 +1,4 @@
+import { unescape as decodeLeniently } from 'node:querystring';
 import type { PoolPlan } from '@limpet/config';
 
 /**
@@ -27,6 +28,16 @@ export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
   }
   return best;
 }
+
+/** Whether the paths of a pool for this host cover a file. The file's `path` is decoded, so the pools' paths are decoded too. */
+export const isPoolFile = (pools: readonly Pick<PoolPlan, 'hosts' | 'paths'>[], host: string, path: string): boolean =>
+  pools.some(
+    ({ hosts, paths }) =>
+      fitPath(
+        paths.map((one) => decodeLeniently(one)),
+        path,
+      ) > 0 && fitHost(hosts, hostNameOf(host)) >= 0,
+  );
 
 /** How exactly a pool's host and path fit; -1: not at all. */
 interface MatchScore {

@@ -1,12 +1,13 @@
-import { closeSync, constants, fstatSync, openSync, read, readSync, type Stats } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, read, readSync, type Stats, statSync } from 'node:fs';
 import { promisify } from 'node:util';
+import { attempt } from '@limpet/core';
 import { lentBytes } from '../connection/lent-buffers.ts';
 
 /** A file as it was at its lookup. */
 export interface FileState {
   readonly realPath: string;
   readonly stats: Stats;
-  /** When it was last read to its end, in the time of `performance.now()`. */
+  /** When it was last written, or read to its end, in the time of `performance.now()`. */
   readAtMs: number;
 }
 
@@ -49,13 +50,33 @@ class ReadQueue {
 const [smallFiles, largeFiles] = [new ReadQueue(), new ReadQueue()];
 let cachedPiece: Buffer | undefined;
 
+/** Opening a pipe would wait for its writer. */
+const openFile = (realPath: string): number =>
+  openSync(realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+
 /** Reads one state of a file, piece by piece. A read that may need the disk runs in the thread pool. */
 export class FileReader {
-  readonly #file: FileState;
+  readonly file: FileState;
   #fd: number | null = null;
+  /** The file after the last read. */
+  #seen: Stats;
 
+  /** Opens the file at the first read. */
   constructor(file: FileState) {
-    this.#file = file;
+    this.file = file;
+    this.#seen = file.stats;
+  }
+
+  /** Reads whichever file has the path now, even if another one replaces it. Throws if the file cannot be opened. */
+  static open(realPath: string): FileReader {
+    const fd = openFile(realPath);
+    openFiles += 1;
+    const stats = fstatSync(fd);
+    const ageMs = Date.now() - stats.mtimeMs;
+    const readAtMs = ageMs < -cachedMs ? Number.NEGATIVE_INFINITY : performance.now() - ageMs;
+    const reader = new FileReader({ realPath, stats, readAtMs });
+    reader.#fd = fd;
+    return reader;
   }
 
   /**
@@ -63,15 +84,20 @@ export class FileReader {
    * called. `to` is exclusive.
    */
   read(from: number, to: number, use: (piece: Buffer) => void): boolean | Promise<boolean> {
-    const { stats, readAtMs } = this.#file;
+    const { stats, readAtMs } = this.file;
     const isSmall = stats.size <= smallBytesMax;
-    if (!isSmall || performance.now() - readAtMs > cachedMs)
-      return this.#readInTurn(isSmall ? smallFiles : largeFiles, from, to, use);
     const fd = this.#open();
     if (fd === null) return false;
+    if (!isSmall || performance.now() - readAtMs > cachedMs)
+      return this.#readInTurn(isSmall ? smallFiles : largeFiles, from, to, use);
     cachedPiece ??= Buffer.allocUnsafeSlow(lentBytes);
     const bytes = readSync(fd, cachedPiece, 0, Math.min(lentBytes, to - from), from);
     return this.#deliver(fd, cachedPiece.subarray(0, bytes), from + bytes === to, use);
+  }
+
+  /** Call it before a wait. */
+  pause(): void {
+    if (openFiles > openFilesMax) this.close();
   }
 
   close(): void {
@@ -86,7 +112,9 @@ export class FileReader {
   }
 
   async #readInTurn(queue: ReadQueue, from: number, to: number, use: (piece: Buffer) => void): Promise<boolean> {
-    const buffer = await queue.take();
+    const turn = queue.take();
+    if (turn instanceof Promise) this.pause();
+    const buffer = await turn;
     try {
       const fd = this.#open();
       if (fd === null) return false;
@@ -98,27 +126,31 @@ export class FileReader {
   }
 
   #deliver(fd: number, piece: Buffer, isLast: boolean, use: (piece: Buffer) => void): boolean {
-    // A mix of old and new bytes must not look complete. Renaming or deleting the file changes neither of these values.
-    const now = isLast ? fstatSync(fd) : this.#file.stats;
-    if (now.mtimeMs !== this.#file.stats.mtimeMs || now.size !== this.#file.stats.size) return false;
-    if (piece.length === 0 && !isLast) return false;
-    if (openFiles > openFilesMax) this.close();
+    if (!this.#hasSameBytes(fstatSync(fd)) || (piece.length === 0 && !isLast)) return false;
     use(piece);
     return true;
+  }
+
+  /** `cp -p` and rsync put the modification time back, so a new change time counts as a write unless a change of names explains it. */
+  #hasSameBytes(now: Stats): boolean {
+    const seen = this.#seen;
+    if (now.mtimeMs !== seen.mtimeMs || now.size !== seen.size) return false;
+    this.#seen = now;
+    if (now.ctimeMs === seen.ctimeMs || now.nlink !== seen.nlink) return true;
+    return attempt(() => statSync(this.file.realPath).ino, null) !== now.ino;
   }
 
   /** Null if the path now has another file, or none. */
   #open(): number | null {
     if (this.#fd !== null) return this.#fd;
     try {
-      // Opening a pipe would wait for its writer.
-      this.#fd = openSync(this.#file.realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+      this.#fd = openFile(this.file.realPath);
     } catch (error) {
       if (isMissing(error)) return null;
       throw error;
     }
     openFiles += 1;
-    if (!isSameFile(fstatSync(this.#fd), this.#file.stats)) this.close();
+    if (!isSameFile(fstatSync(this.#fd), this.#seen)) this.close();
     return this.#fd;
   }
 }

@@ -4,8 +4,7 @@ import { withoutSpace } from '../http/fields.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { ResponseHead } from '../http/response-head.ts';
-import { FileReader } from './file-reader.ts';
-import type { SiteFile } from './static-site.ts';
+import type { FoundFile, SiteFile } from './static-site.ts';
 
 const require = createRequire(import.meta.url);
 
@@ -31,7 +30,7 @@ const noBody = ['Cache-Control', 'no-cache', 'Content-Length', '0'];
 /** Applies the request's conditions and its range (RFC 9110 §13.2.2). An error page has neither. */
 export function planResponse(
   { method, lines: asked }: Pick<RequestHead, 'method' | 'lines'>,
-  { tag, key, stats: { size }, lines: own }: SiteFile,
+  { tag, key, size, lines: own }: SiteFile,
   status: 200 | 404,
   caching: string,
 ): FileResponse {
@@ -74,12 +73,11 @@ function parseRange(size: number, header: string): Span | 'unsatisfiable' | null
 /** Sends the response as fast as the client reads. `changed`: the file is no longer the same, and nothing has been sent. */
 export async function sendFile(
   down: Downstream,
-  file: SiteFile,
+  { file, reader }: FoundFile,
   head: ResponseHead,
   { from, to }: Span,
 ): Promise<'done' | 'cut' | 'changed'> {
   if (down.sendKnown?.(head)) return 'done';
-  using reader = new FileReader(file);
   let at = from;
   let [isFull, hasLeft] = [false, down.isGone];
   let wake = (): void => {};
@@ -102,15 +100,16 @@ export async function sendFile(
     if (at === to) down.end();
   };
   while (at < to && !hasLeft) {
-    if (isFull)
+    if (isFull) {
+      reader.pause();
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
-    else if (!(await reader.read(at, to, send))) {
+    } else if (!(await reader.read(at, to, send))) {
       file.resolvedAtMs = Number.NEGATIVE_INFINITY;
       return at === from ? 'changed' : 'cut';
     }
   }
-  if (at - from === file.stats.size) file.readAtMs = performance.now();
+  if (at - from === file.size) file.state.readAtMs = performance.now();
   return at === to || down.isGone ? 'done' : 'cut';
 }

@@ -9,6 +9,7 @@ import { platform } from '@limpet/system';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { until, type WorkerHandler } from '../../testing/harness.ts';
 import { SiteFolder } from '../../testing/site-folder.ts';
+import { poolOf } from '../../testing/test-upstream.ts';
 import { FileReader, openFilesMax } from './file-reader.ts';
 
 let site: SiteFolder;
@@ -49,6 +50,20 @@ describe('a site of files alone', () => {
     expect((await site.get('/about.html', ['Content-Length: 0'], 'POST')).status).toBe(404);
     const { head, body } = await site.get('/about', [], 'HEAD');
     expect([head, body]).toEqual([expect.stringMatching(/text\/html; charset=utf-8.*nosniff.*Length: 5/s), '']);
+  });
+
+  test('merges doubled slashes, and redirects to no other host', async () => {
+    await site.serve();
+    for (const path of ['//assets/a.js', '/assets///a.js']) expect(await site.show(path)).toBe('200 script');
+    expect(await site.header('//docs?a=//', 'location')).toBe('/docs/?a=//');
+  });
+
+  test("serves no file of a pool's path, however that is spelled", async () => {
+    const pools = [poolOf([], { paths: ['/docs', '/about.html', '/caf%C3%A9%20menu.txt'] })];
+    await site.serve({}, { pools });
+    for (const path of ['/%64ocs/index.html', '//docs/', '/%64ocs', '/about', '/caf%c3%a9%20menu.txt'])
+      expect((await site.get(path)).status, path).toBe(404);
+    expect(await site.show('/%61ssets/a.js')).toBe('200 script');
   });
 
   test('lets browsers keep only the existing files below --immutable', async () => {
@@ -92,6 +107,27 @@ describe('beside an app', () => {
       expect(await site.show(path), path).toBe('200 app GET');
     expect(await site.show('/about.html', ['Content-Length: 0'], 'POST')).toBe('200 app POST');
     expect([await site.show('/about.html'), await site.show('/help/')]).toEqual(['200 about', '200 docs']);
+  });
+
+  test("sandboxes the app's response if its path may name an upload, and no other page", async () => {
+    const folders = [
+      { prefix: '/userFiles', folder: site.at('data') },
+      { prefix: '', folder: site.at('public') },
+    ];
+    site.put({ 'data/p.html': '', 'data/db.html': 'SQLite format 3\0', 'public/uploads/a/index.html': '' });
+    await site.serve({ folders, sandboxed: [site.at('data')] }, {}, (_, response) => {
+      response.setHeader('Content-Type', 'text/html').end('app');
+    });
+    const policyOf = (path: string) => site.header(path, 'content-security-policy');
+    for (const path of [
+      ...['//p.html', '/./p.html', '/x/../p.html', '/%2Fp.html', '/p.html;a', '/db.html'].map(
+        (one) => `/userFiles${one}`,
+      ),
+      ...['/USERFILES/p.html', '/userfiles/p', '/uploads/a/', '/Uploads/a/index.html', '/uploads/a%2findex.html'],
+    ])
+      expect(await policyOf(path), path).toBe('sandbox');
+    for (const path of ['/userFiles/', '/userFiles/new', '/Uploads/a/edit', '/./about.html', '/uploads/%00', '/'])
+      expect([await site.show(path), await policyOf(path)], path).toEqual(['200 app', undefined]);
   });
 
   test("--spa replaces only the app's 404 for a page", async () => {
@@ -153,15 +189,65 @@ describe('a file', () => {
     expect(tags.size).toBe(2);
   });
 
+  test('has the Vary of its 200 in a 304 and a 206', async () => {
+    await site.put({ 'public/long.txt': 'text '.repeat(1_000) }).serve({}, { compress: true });
+    for (const [path, vary] of [
+      ['/long.txt', 'Accept-Encoding'],
+      [menu, undefined],
+    ] as const) {
+      const fresh = `If-None-Match: ${await site.header(path, 'etag')}`;
+      for (const [line, status] of [
+        ['Accept: */*', 200],
+        [fresh, 304],
+        ['Range: bytes=0-4', 206],
+      ] as const)
+        expect([(await site.get(path, [line])).status, await site.header(path, 'vary', [line])]).toEqual([
+          status,
+          vary,
+        ]);
+    }
+  });
+
+  test('that is replaced in every turn of the event loop always arrives, whole and with a tag of its own', async () => {
+    let version = 0;
+    const replace = (): void => {
+      writeFileSync(site.at('next'), String(++version % 10).repeat(2_000));
+      // An old file is read in the thread pool.
+      if (version % 2 === 0) utimesSync(site.at('next'), 1, 1);
+      renameSync(site.at('next'), site.at('public/status.txt'));
+      timer = setImmediate(replace);
+    };
+    let timer = setImmediate(replace);
+    try {
+      await site.serve();
+      const bodies = new Map<string | undefined, string>();
+      for (const { status, head, body } of await Promise.all(
+        Array.from({ length: 40 }, () => site.get('/status.txt')),
+      )) {
+        expect(`${status} ${body}`).toMatch(/^200 (\d)\1{1999}$/);
+        expect(bodies.getOrInsert(/^etag: .*/im.exec(head)?.[0], body)).toBe(body);
+      }
+    } finally {
+      clearImmediate(timer);
+    }
+  });
+
   const largeBytes = 64 * 1024 * 1024;
   const putLarge = (): string => {
     truncateSync(site.put({ 'public/large.zip': '' }).at('public/large.zip'), largeBytes);
+    utimesSync(site.at('public/large.zip'), 1, 1);
     return site.at('public/large.zip');
+  };
+  const overwriteWithSameTime = (path: string): void => {
+    writeFileSync(path, 'new', { flag: 'r+' });
+    utimesSync(path, 1, 1);
   };
 
   test.each([
     ['shrinks', false, (path: string) => truncateSync(path, 10)],
     ['is overwritten', false, (path: string) => writeFileSync(path, 'new', { flag: 'r+' })],
+    ['is overwritten with the same size and time', false, overwriteWithSameTime],
+    ['is renamed', true, (path: string) => renameSync(path, `${path}.1`)],
     ['is replaced', true, (path: string) => renameSync(site.at('public/empty.txt'), path)],
   ])('that %s during its download lets that download look complete: %s', async (_, isComplete, change) => {
     const path = putLarge();
@@ -190,6 +276,7 @@ describe('a file', () => {
     const readers = Array.from({ length: openFilesMax + 20 }, () => new FileReader(file));
     for (const from of [0, 10]) {
       expect(await Promise.all(readers.map((reader) => reader.read(from, from + 10, () => {})))).not.toContain(false);
+      for (const reader of readers) reader.pause();
       expect(countOpen(realPath)).toBeLessThanOrEqual(openFilesMax);
     }
     for (const reader of readers) reader.close();

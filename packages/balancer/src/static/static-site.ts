@@ -1,5 +1,6 @@
 // Finds the file for a path. As in nginx, the lookups block, because the thread pool would cost more than they do.
-import { realpathSync, type Stats, statSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { type Stats, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { extname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,13 +8,17 @@ import { crc32 } from 'node:zlib';
 import type { StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { type Logger, warnRateLimited } from '../log/log.ts';
+import { type FileName, isInside, locate, realOf } from './file-place.ts';
 import { FileReader, type FileState, isMissing, isSameFile } from './file-reader.ts';
+import { isBelowPrefix, listLenientNames } from './url-paths.ts';
 import { explainPrivateContent, explainPrivateName } from './withheld-files.ts';
 
 /** A file that may be served. */
-export interface SiteFile extends FileState {
-  /** Equal keys prove equal bytes. */
-  readonly key: string;
+export interface SiteFile {
+  readonly state: FileState;
+  readonly size: number;
+  /** Equal keys prove equal bytes. Null if the file is so new that the next write could leave the same times. */
+  readonly key: string | null;
   readonly tag: string;
   /** The header lines that say how a browser may use it. */
   readonly lines: readonly string[];
@@ -21,12 +26,14 @@ export interface SiteFile extends FileState {
   resolvedAtMs: number;
 }
 
+/** The caller closes the reader. */
+export interface FoundFile {
+  readonly file: SiteFile;
+  readonly reader: FileReader;
+}
+
 /** A file that exists, and has not been checked. */
-interface Candidate {
-  readonly plan: StaticPlan;
-  readonly folder: string;
-  /** The path below the folder. */
-  readonly rest: string;
+interface Candidate extends FileName {
   /** Null if Limpet's user may not look there. */
   readonly stats: Stats | null;
 }
@@ -49,12 +56,6 @@ const harmlessType = /^(?:(?:image|audio|video)\/(?![^;]*xml)|application\/pdf$)
 
 const require = createRequire(import.meta.url);
 
-const isInside = (path: string, folder: string): boolean => `${path}/`.startsWith(folder === '/' ? '/' : `${folder}/`);
-const realOf = (path: string): string => attempt(() => realpathSync.native(path), path);
-
-export const isBelowPrefix = (path: string, prefix: string): boolean =>
-  path[prefix.length] === '/' && path.startsWith(prefix);
-
 /** The folders of `--static`, in each running version of the app. Every `path` comes from `decodePath`. */
 export class StaticSite {
   /** The versions have different folders, so one URL may have several files. */
@@ -62,6 +63,8 @@ export class StaticSite {
   /** The longest comes first. */
   readonly prefixes: readonly string[];
   readonly #plans: Readonly<Record<string, StaticPlan>>;
+  /** The paths at which an app may have mounted the same folders. */
+  readonly #mounts: readonly string[];
   readonly #known = new Map<string, SiteFile>();
   /** The table of types is large, so only a site with files loads it. */
   readonly #types: { contentType(extension: string): string | false } = require('mime-types');
@@ -72,6 +75,7 @@ export class StaticSite {
     this.#plans = plans;
     this.isSplit = new Set(all.map(({ folders }) => JSON.stringify(folders))).size > 1;
     this.prefixes = all[0]?.folders.map(({ prefix }) => prefix) ?? [];
+    this.#mounts = [...new Set(all.flatMap(listMounts))];
   }
 
   hasVersion(versionSlot: number): boolean {
@@ -84,20 +88,33 @@ export class StaticSite {
     return false;
   }
 
-  /** The file of the first version that has one to serve. Logs why it withholds any other. */
-  async find(path: string, versionSlots: readonly number[], log: Logger): Promise<SiteFile | null> {
+  /** Whether an app may take this path, as the client has written it, for a file that Limpet would sandbox. */
+  namesUpload(written: string): boolean {
+    return listLenientNames(written, this.#mounts).some((path) =>
+      Object.keys(this.#plans)
+        .flatMap((versionSlot) => this.#listCandidates(path, Number(versionSlot)))
+        .some((candidate) => attempt(() => locate(candidate).isUpload, false)),
+    );
+  }
+
+  /** The file of the first version that has one to serve. Logs why it withholds any other. `changed`: it is being overwritten. */
+  async find(path: string, versionSlots: readonly number[], log: Logger): Promise<FoundFile | 'changed' | null> {
     for (const versionSlot of versionSlots)
       for (const candidate of this.#listCandidates(path, versionSlot)) {
         const place = candidate.folder + candidate.rest;
         const name = `${versionSlot} ${path}\0${place}`;
-        const found = this.#recall(name, place, candidate.stats) ?? (await this.#check(path, candidate));
-        if (typeof found === 'string')
-          warnRateLimited(log, `withheld ${found}`, { file: place }, `--static withheld a file: ${found}`, logRate);
-        else if (found !== null) {
-          if (this.#known.size >= knownFilesMax) this.#known.clear();
-          this.#known.set(name, found);
-          return found;
+        const known = this.#recall(name, place, candidate.stats);
+        if (known !== null) return { file: known, reader: new FileReader(known.state) };
+        const found = await this.#check(path, candidate);
+        if (found === 'changed') return found;
+        if ('why' in found) {
+          const { why } = found;
+          warnRateLimited(log, `withheld ${why}`, { file: place }, `--static withheld a file: ${why}`, logRate);
+          continue;
         }
+        if (this.#known.size >= knownFilesMax) this.#known.clear();
+        if (found.file.key !== null) this.#known.set(name, found.file);
+        return found;
       }
     return null;
   }
@@ -111,9 +128,9 @@ export class StaticSite {
       const rest = path.slice(prefix.length);
       try {
         const stats = statSync(folder + rest, { throwIfNoEntry: false });
-        if (stats?.isFile()) candidates.push({ plan, folder, rest, stats });
+        if (stats?.isFile()) candidates.push({ plan, prefix, folder, rest, stats });
       } catch (error) {
-        if (isForbidden(error)) candidates.push({ plan, folder, rest, stats: null });
+        if (isForbidden(error)) candidates.push({ plan, prefix, folder, rest, stats: null });
         else if (!isMissing(error)) throw error;
       }
     }
@@ -122,57 +139,40 @@ export class StaticSite {
 
   #recall(name: string, place: string, stats: Stats | null): SiteFile | null {
     const file = this.#known.get(name);
-    if (file === undefined || stats === null || !isSameFile(file.stats, stats)) return null;
+    if (file === undefined || stats === null || !isSameFile(file.state.stats, stats)) return null;
     const nowMs = performance.now();
     if (nowMs - file.resolvedAtMs < resolveEveryMs) return file;
-    if (realOf(place) !== file.realPath) return null;
+    if (realOf(place) !== file.state.realPath) return null;
     file.resolvedAtMs = nowMs;
     return file;
   }
 
-  /** The file, the reason to withhold it, or null if it is gone. */
-  async #check(path: string, candidate: Candidate): Promise<SiteFile | string | null> {
-    if (candidate.stats === null) return unreadable;
+  /** The file stays open from its check to its response, so a rename cannot take it away. */
+  async #check(path: string, candidate: Candidate): Promise<FoundFile | { readonly why: string } | 'changed'> {
+    if (candidate.stats === null) return { why: unreadable };
     const byName = explainPrivateName(candidate.rest);
-    if (byName !== null) return byName;
-    if (Math.abs(Date.now() - candidate.stats.ctimeMs) < tickMs) await sleep(tickMs);
-    // A build may replace the file meanwhile, and a deploy may delete its release.
-    for (let tries = 0; tries < 3; tries++)
-      try {
-        const file = this.#resolve(path, candidate);
-        if (file === null || typeof file === 'string') return file;
-        const start = await readStart(file);
-        if (start !== null) return explainPrivateContent(start, this.#typeOf(path)) ?? file;
-      } catch (error) {
-        if (isForbidden(error)) return unreadable;
-        if (!isMissing(error)) throw error;
-      }
-    return null;
-  }
-
-  /** Applies the rules that depend on where the symlinks lead. */
-  #resolve(path: string, { plan, folder, rest }: Candidate): SiteFile | string | null {
-    // The folder is resolved only once, because a deploy may move its symlink at any moment.
-    const ownRoot = realpathSync.native(folder);
-    const place = ownRoot + rest;
-    const realPath = realpathSync.native(place);
-    const stats = statSync(realPath);
-    if (!stats.isFile()) return null;
-    const [root] = [ownRoot, ...plan.folders.map((one) => realOf(one.folder)), ...listSharedParts(plan, ownRoot)]
-      .filter((one) => isInside(realPath, one))
-      .sort((one, other) => other.length - one.length);
-    if (root === undefined) return leavesFolders;
-    const isBelow = (named: string): boolean =>
-      [folder + rest, place].some((one) => isInside(one, named)) || isInside(realPath, realOf(named));
-    const belowRoot = realPath.slice(root === '/' ? 0 : root.length);
-    const why = explainPrivateName(belowRoot) ?? plan.withheld.find((one) => isBelow(one.path))?.why;
-    if (why !== undefined) return why;
-    const inUploads = [path, realPath.slice(root.lastIndexOf('/'))].some((one) => /\/uploads\//i.test(one));
-    const lines = linesOf(this.#typeOf(path), inUploads || plan.sandboxed.some(isBelow));
-    const key = `${stats.dev} ${stats.ino} ${stats.ctimeMs} ${stats.size}`;
-    // A browser keeps the header lines of its copy, so a new sandbox needs a new tag.
-    const tag = `"${stats.size.toString(36)}-${crc32(`${key} ${lines}`).toString(36)}"`;
-    return { realPath, stats, key, tag, lines, resolvedAtMs: performance.now(), readAtMs: Number.NEGATIVE_INFINITY };
+    if (byName !== null) return { why: byName };
+    if (isNew(candidate.stats)) await sleep(tickMs + 1);
+    try {
+      const { realPath, belowRoot, whyWithheld, isUpload } = locate(candidate);
+      const byPlace = belowRoot === null ? leavesFolders : (explainPrivateName(belowRoot) ?? whyWithheld);
+      if (byPlace !== undefined) return { why: byPlace };
+      using unlessServed = new DisposableStack();
+      const reader = unlessServed.use(FileReader.open(realPath));
+      if (!reader.file.stats.isFile()) return 'changed';
+      const file = describeFile(reader.file, linesOf(this.#typeOf(path), isUpload));
+      const start = await readStart(reader);
+      if (start === null) return 'changed';
+      const why = explainPrivateContent(start, this.#typeOf(path));
+      if (why !== null) return { why };
+      unlessServed.move();
+      return { file, reader };
+    } catch (error) {
+      if (isForbidden(error)) return { why: unreadable };
+      // A deploy may have deleted its release meanwhile.
+      if (isMissing(error)) return 'changed';
+      throw error;
+    }
   }
 
   #typeOf(path: string): string {
@@ -180,16 +180,20 @@ export class StaticSite {
   }
 }
 
-/**
- * A release's `public/uploads` is a symlink to `shared/public/uploads`. So `shared/public` is a part of the folder `public`, and has only
- * what was moved out of it.
- */
-function listSharedParts({ sandboxed }: StaticPlan, root: string): readonly string[] {
-  const names = root.split('/').slice(1);
-  const endings = names.map((_, at) => names.slice(at).join('/'));
-  return sandboxed
-    .filter((path) => path.endsWith('/shared'))
-    .flatMap((path) => endings.map((ending) => `${realOf(path)}/${ending}`));
+const listMounts = ({ folders, sandboxed }: StaticPlan): readonly string[] =>
+  folders.flatMap(({ prefix, folder }) => [
+    prefix,
+    ...sandboxed.filter((path) => isInside(path, folder)).map((path) => prefix + path.slice(folder.length)),
+  ]);
+
+const isNew = ({ ctimeMs }: Stats): boolean => Math.abs(Date.now() - ctimeMs) < tickMs;
+
+function describeFile(state: FileState, lines: readonly string[]): SiteFile {
+  const { dev, ino, ctimeMs, size } = state.stats;
+  const key = isNew(state.stats) ? null : `${dev} ${ino} ${ctimeMs} ${size}`;
+  // A browser keeps the header lines of its copy, so a new sandbox needs a new tag.
+  const tag = `"${size.toString(36)}-${crc32(`${key ?? randomUUID()} ${lines}`).toString(36)}"`;
+  return { state, size, key, tag, lines, resolvedAtMs: performance.now() };
 }
 
 const isForbidden = (error: unknown): boolean =>
@@ -202,10 +206,9 @@ function linesOf(type: string, isUpload: boolean): readonly string[] {
 }
 
 /** Null if the file has changed. */
-async function readStart(file: FileState): Promise<string | null> {
-  using reader = new FileReader(file);
+async function readStart(reader: FileReader): Promise<string | null> {
   let start: string | null = null;
-  await reader.read(0, Math.min(sniffedBytes, file.stats.size), (piece) => {
+  await reader.read(0, Math.min(sniffedBytes, reader.file.stats.size), (piece) => {
     start = piece.toString('latin1');
   });
   return start;

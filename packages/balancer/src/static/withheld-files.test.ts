@@ -6,7 +6,8 @@ import { DatabaseSync } from 'node:sqlite';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { SiteFolder } from '../../testing/site-folder.ts';
-import { decodePath, explainPrivateName } from './withheld-files.ts';
+import { decodePath } from './url-paths.ts';
+import { explainPrivateName } from './withheld-files.ts';
 
 let site: SiteFolder;
 beforeEach(() => {

@@ -1,20 +1,5 @@
 // The rules for what `--static` never serves. Each returns the reason for the log, or null if the file may be served.
 
-/** A segment that is empty, `.` or `..`, or a character that some systems take for a separator or for the end. */
-const unsafePath = /\/\/|\/\.\.?(?:\/|$)|[\0\\]/;
-
-/** The decoded path of a URL. Null unless it stays inside any folder to which it is appended. */
-export function decodePath(written: string): string | null {
-  // A proxy in front does not take an encoded slash for a separator, so its rules would not apply.
-  if (!written.startsWith('/') || /%2f/i.test(written)) return null;
-  try {
-    const path = decodeURIComponent(written);
-    return unsafePath.test(path) ? null : path;
-  } catch {
-    return null;
-  }
-}
-
 const archives = 'tar|tgz|gz|bz2|xz|zst|br|zip|7z|rar';
 
 /** The endings count also if the file is compressed, or a numbered or dated copy. `before` is the pattern for what precedes them. */

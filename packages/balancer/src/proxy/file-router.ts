@@ -1,22 +1,28 @@
 import type { BodyChunk } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
+import type { FileRoute } from './file-route.ts';
 import type { ForwardStep, Router } from './request.ts';
 import type { FailedAttempt, FinalResult } from './results.ts';
 
-/** For `--spa` beside an app or an upstream: forwards as usual, and sends the page of the single-page app in place of a 404. */
-export class SpaRouter implements Router {
+const noPage: FinalResult = { kind: 'page', code: 'LIMPET_NO_POOL', outcome: 'not-executed' };
+
+/**
+ * Forwards a request that has found no file of `--static`. Sandboxes the response if it may be an upload, and with `--spa` sends the page
+ * of the single-page app in place of a 404.
+ */
+export class FileRouter implements Router {
   readonly #router: Router;
-  readonly #sendPage: () => Promise<FinalResult>;
+  readonly #files: FileRoute;
   #isNotFound = false;
 
-  constructor(router: Router, sendPage: () => Promise<FinalResult>) {
+  constructor(router: Router, files: FileRoute) {
     this.#router = router;
-    this.#sendPage = sendPage;
+    this.#files = files;
   }
 
   isMiss(head: ResponseHead): boolean {
     if (this.#router.isMiss?.(head)) return true;
-    this.#isNotFound = head.status === 404;
+    this.#isNotFound = head.status === 404 && this.#files.isSpaRoute;
     return this.#isNotFound;
   }
 
@@ -24,7 +30,7 @@ export class SpaRouter implements Router {
     if (!this.#isNotFound) return this.#router.failed(result);
     this.#router.served();
     this.#router.release();
-    return this.#sendPage();
+    return this.#files.serveSpa().then((result) => result ?? noPage);
   }
 
   get dropsLeftReads(): boolean {
@@ -49,6 +55,7 @@ export class SpaRouter implements Router {
 
   readHead(head: ResponseHead): void {
     this.#router.readHead(head);
+    this.#files.sandboxUpload(head);
   }
 
   readBody(chunk: BodyChunk): void {
