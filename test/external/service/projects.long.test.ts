@@ -46,6 +46,7 @@ const yarns = [
     name: 'classic',
     port: 8100,
     yarn: 'yarn',
+    advice: 'yarn@1',
     settings: ['.yarnrc', 'yarn-offline-mirror "$PACKAGES"\n'],
     offline: '--install.offline true',
   },
@@ -54,6 +55,7 @@ const yarns = [
     name: 'berry',
     port: 8110,
     yarn: '@yarnpkg/cli-dist',
+    advice: '@yarnpkg/cli-dist@4',
     settings: ['.yarnrc.yml', 'nodeLinker: node-modules\nenableGlobalCache: false\ncacheFolder: $PACKAGES\n'],
     offline: 'enableNetwork: false',
   },
@@ -78,7 +80,7 @@ beforeAll(async () => {
 }, setupMs);
 afterAll(() => host.remove(), setupMs);
 
-describe.each(yarns)('Vite with $title', ({ name, port }) => {
+describe.each(yarns)('Vite with $title', ({ name, port, advice }) => {
   const app = appAt(host, `/srv/${name}`, port);
   const release = (to: string): string => `sed -i "s/\\['[a-z]*'/['${to}'/" main.js`;
 
@@ -87,8 +89,10 @@ describe.each(yarns)('Vite with $title', ({ name, port }) => {
     await app.run('node_modules/.bin/vite build');
     const install = `limpet service install server.js --port ${port} --git --env-file production.env`;
     expect(await app.run(install)).toContain('yarn.lock needs yarn');
-    expect(await push(name, 'true')).toEqual(refused('npm install -g yarn'));
-    await host.run(`ln -s /opt/${name}/bin/yarn /usr/local/bin/`);
+    expect(await push(name, 'true')).toEqual(refused(`npm install -g ${advice}`));
+    await host.run(`ln -s /opt/${name === 'classic' ? 'berry' : 'classic'}/bin/yarn /usr/local/bin/`);
+    expect(await push(name, 'true')).toEqual(refused(`npm install -g --force ${advice}`));
+    await host.run(`ln -sf /opt/${name}/bin/yarn /usr/local/bin/`);
     expect(await app.run('limpet service install')).not.toContain('yarn');
   });
 

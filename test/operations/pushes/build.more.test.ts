@@ -92,6 +92,8 @@ describe('the build of a push', () => {
     addProgram('yarn', '4.19.0');
     expect(await callsWith('yarn.lock')).toBe('yarn install --immutable\nyarn run build\n');
     expect(await callsWith('yarn.lock', 'package-lock.json')).toBe('npm ci --include=dev\nnpm run build\n');
+    await sh('npm pkg set packageManager=bun@1.5.0');
+    expect(await pushWith('bun.lock', 'package-lock.json')).toMatch(/Using bun\.lock and not.*install -g bun@1\.5\.0/s);
     expect(await callsWith()).toBe('npm run build\n');
     await sh(`echo '{"devDependencies":{"vite":"8"}}' >package.json`);
     expect(await pushWith()).toContain('Commit the lock file');

@@ -21,6 +21,13 @@ export interface PackageManifest {
   readonly config?: Readonly<Record<string, unknown>>;
   readonly dependencies?: Readonly<Record<string, unknown>>;
   readonly devDependencies?: Readonly<Record<string, unknown>>;
+  readonly packageManager?: unknown;
+  readonly devEngines?: { readonly packageManager?: DevEngine | readonly DevEngine[] };
+}
+
+interface DevEngine {
+  readonly name?: unknown;
+  readonly version?: unknown;
 }
 
 const typescriptEndings = new Set(['.ts', '.mts', '.cts', '.tsx']);

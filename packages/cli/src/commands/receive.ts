@@ -30,7 +30,7 @@ export const receive: Command = {
   flags: [
     flag(
       '--build <command>',
-      "Builds the release with this shell command. Default: a frozen install with npm, pnpm or Yarn, depending on the lock file, and then the build script. The command and the script get NODE_ENV, the app's public variables, such as VITE_*, and the commit in SOURCE_VERSION.",
+      "Builds the release with this shell command. Default: a frozen install with npm, pnpm, Yarn or Bun, depending on the lock file, and then the build script. The command and the script get NODE_ENV, the app's public variables, such as VITE_*, and the commit in SOURCE_VERSION.",
     ),
     flag(
       '--build-env <name>',

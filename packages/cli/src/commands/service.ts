@@ -66,7 +66,7 @@ export const service: Command = {
     ),
     flag(
       '--build <command>',
-      'With --git: the command that builds each push. It replaces the npm, pnpm or Yarn install and the build script, and runs in the new release.',
+      'With --git: the command that builds each push. It replaces the install of dependencies and the build script, and runs in the new release.',
     ),
     rare(flag('--no-build', 'Removes the --build command.')),
     flag(

@@ -45,7 +45,7 @@ export function warnOfBuild({ plan, changes }: InstallContext, account: Account)
   const folder = presentFolderOf(plan);
   const [manifest, lockFile] = asUser(
     account,
-    () => [attempt(() => readManifest(folder), null), findLockFile(folder)] as const,
+    () => [attempt(() => readManifest(folder), null), attempt(() => findLockFile(folder), undefined)] as const,
   );
   if (manifest === null) return;
   const env = { PATH: [dirname(plan.node), systemPath].join(delimiter) };

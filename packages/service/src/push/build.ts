@@ -8,9 +8,11 @@ import { tryProgram } from '../machine.ts';
 import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,
+  describeOtherVersion,
   findLockFile,
   frozenInstallOf,
   hasDependencies,
+  type LockFile,
   missingLockFile,
 } from './package-manager.ts';
 import type { PushSite } from './site.ts';
@@ -86,7 +88,6 @@ async function runOwnBuild(request: Build, release: string, files: readonly stri
 }
 
 async function buildPackage(request: Build, release: string, files: readonly string[]) {
-  const { site, say } = request;
   const manifest = readManifest(release);
   if (manifest === null) return null;
   const lockFile = findLockFile(release);
@@ -94,23 +95,32 @@ async function buildPackage(request: Build, release: string, files: readonly str
   const script = manifest.scripts?.build;
   const variables =
     typeof script === 'string' || namesVariable(request.build.buildEnv) ? await readVariables(request, release) : null;
-  if (lockFile !== undefined) {
-    const { manager } = lockFile;
-    const ask = (...words: readonly string[]) => site.run(release, words, { stdio: ['ignore', 'pipe', 'inherit'] });
-    if (ask('/bin/sh', '-c', `command -v ${manager}`).status !== 0) return describeMissingManager(lockFile);
-    const install = frozenInstallOf(manager, () => String(ask(manager, '--version').stdout));
-    say(`Installing with: ${formatCommand(install)}`);
-    // With NODE_ENV=production, some package managers skip the development dependencies.
-    const failure = runStep(request, release, install, { ...variables?.install, NODE_ENV: undefined });
-    if (failure !== null)
-      return `${failure}. If ${manager} needs one of the app's variables, such as the token of a private registry, ${adviseFlag(site, '--build-env <name>')}`;
-  }
+  const failure = lockFile === undefined ? null : installPackages(request, release, lockFile, variables?.install);
+  if (failure !== null) return failure;
   if (typeof script !== 'string' || variables === null) return null;
   const app = prepareBuild(request, variables, [script, ...files]);
   const command = [lockFile?.manager ?? 'npm', 'run', 'build'];
-  say(`Building with: ${formatCommand(command)}`);
+  request.say(`Building with: ${formatCommand(command)}`);
   // The script needs the same Node and the same package manager as the install.
   return runStep(request, release, command, { ...app, PATH: joinPaths(process.env.PATH, app.PATH) });
+}
+
+function installPackages(request: Build, folder: string, lockFile: LockFile, env: NodeJS.ProcessEnv = {}) {
+  const { site, say } = request;
+  const { manager, choice } = lockFile;
+  if (choice !== undefined) say(choice);
+  const ask = (...words: readonly string[]) => site.run(folder, words, { env, stdio: ['ignore', 'pipe', 'ignore'] });
+  if (ask('/bin/sh', '-c', `command -v ${manager}`).status !== 0) return describeMissingManager(lockFile);
+  const askVersion = () => /^\d+\.\d+\.\d+/m.exec(String(ask(manager, '--version').stdout))?.[0];
+  const install = frozenInstallOf(manager, askVersion);
+  say(`Installing with: ${formatCommand(install)}`);
+  // With NODE_ENV=production, some package managers skip the development dependencies.
+  const failure = runStep(request, folder, install, { ...env, NODE_ENV: undefined });
+  if (failure === null) return null;
+  const advice =
+    describeOtherVersion(lockFile, askVersion()) ??
+    `If ${manager} needs one of the app's variables, such as the token of a private registry, ${adviseFlag(site, '--build-env <name>')}`;
+  return `${failure}. ${advice}`;
 }
 
 function runStep(
