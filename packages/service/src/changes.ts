@@ -47,9 +47,12 @@ export function writeWhole(path: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
+/** The name under which a file is prepared. It is always the same, so the next attempt removes what a killed one has left. */
+export const draftOf = (path: string): string => `${path}.new-by-limpet`;
+
 /** Makes or replaces the link at once, so that nobody finds it missing. */
 export function pointLink(path: string, target: string): void {
-  const draft = `${path}.new-by-limpet-${process.pid}`;
+  const draft = draftOf(path);
   rmSync(draft, { force: true });
   symlinkSync(target, draft);
   renameSync(draft, path);

@@ -79,10 +79,10 @@ describe('an app that makes its database after the install', () => {
   });
 
   const supervisorFolder = 'readlink /proc/$(systemctl show --value -p MainPID orders)/cwd';
-  /** Restarts the service as soon as the new nodes start. They wait for /run/go, and then run `rest`. */
-  async function restartDuringPush(rest: string): Promise<string> {
+  /** Restarts the service as soon as the new nodes start. They wait for /run/go. */
+  async function restartDuringPush(): Promise<string> {
     const wait = `(await import('node:fs')).writeFileSync('/dev/shm/starting', ''); while (!(await import('node:fs')).existsSync('/run/go')) await new Promise((done) => setTimeout(done, 50));`;
-    host.write('/srv/wait.mjs', `${wait}\n${rest}\n`);
+    host.write('/srv/wait.mjs', `${wait}\n`);
     await host.run('rm -f /run/go /dev/shm/starting');
     const pushing = app.push('cat /srv/wait.mjs /srv/orders/app.mjs >app.mjs');
     await host.until('test -e /dev/shm/starting');
@@ -92,15 +92,9 @@ describe('an app that makes its database after the install', () => {
     return await pushing;
   }
 
-  test('serves the new release, with its files, after a restart during the push', async () => {
-    expect(await restartDuringPush('')).toContain('now serves the new release');
-    expect(await host.run(supervisorFolder)).toBe(await host.run(`readlink ${state}/current`));
-    expect(await app.get('/rows')).toBe('a b');
-  });
-
-  test('returns to the old release if the new one cannot start after such a restart', async () => {
+  test('serves the old release after a restart during the push, and refuses that push', async () => {
     const before = await host.run(`readlink ${state}/current`);
-    expect(await restartDuringPush('throw new Error("broken");')).toContain('Nothing was deployed');
+    expect(await restartDuringPush()).toContain('Nothing was deployed');
     await host.until('systemctl is-active orders');
     expect([await host.run(supervisorFolder), await app.get('/rows')]).toEqual([before, 'a b']);
   });

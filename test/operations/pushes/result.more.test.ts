@@ -79,6 +79,13 @@ describe('git push', () => {
     });
     expect([read('asked'), read('builds')]).toEqual([`refs/heads/main ${final} ${next}`, final]);
     await expectAt(final);
+
+    await sh(`git tag v1 ${draft}`);
+    const good = await commit('good');
+    expect(await sh('git push --atomic production main v1')).toContain('the update hook has refused refs/tags/v1');
+    await expectAt(final);
+    await sh('git push production main');
+    await expectAt(good);
   });
 
   test('is refused before its build if another push has changed main, even if git is slow to move the branch', async () => {

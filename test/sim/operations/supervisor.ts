@@ -234,6 +234,7 @@ export class OperationsSupervisor {
       case 'kill-if-hung':
       case 'close-sockets':
       case 'version-removed':
+      case 'link':
       case 'app-applied':
       case 'warn-once':
       case 'refused':

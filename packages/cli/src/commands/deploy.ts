@@ -1,12 +1,24 @@
 import { readTestCommand, testTimeoutFlag } from '@limpet/cli-base/deploy-test/test-runner';
-import { clientCommand, connect, type ExitCode, flag, type Invocation, jsonFlag } from '@limpet/cli-base/line/command';
+import { parseArguments } from '@limpet/cli-base/line/arguments';
+import {
+  clientCommand,
+  connect,
+  type ExitCode,
+  flag,
+  type Invocation,
+  jsonFlag,
+  knownFlags,
+} from '@limpet/cli-base/line/command';
 import { noTrialFlag, readFlag, readVersion, versionFlags } from '@limpet/cli-base/line/flag-values';
 import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { formatError } from '@limpet/cli-base/terminal/screen';
 import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
 import { duration, options, whole } from '@limpet/config';
-import { deployDefaults, verdicts } from '@limpet/core';
+import { deployDefaults, LimpetError, verdicts } from '@limpet/core';
+import type { DeployRelease } from '@limpet/service/push/site';
 import type { QueryBody, QueryResult, Status, VersionStatus } from '@limpet/supervisor';
 import { describeCanaries, describeFailures, describeRefusals, isPush } from '../output/deploy-notes.ts';
+import { moveToRelease } from '../start/release-config.ts';
 
 type RolloutStage = NonNullable<NonNullable<Status['rollout']>['stage']>;
 
@@ -75,6 +87,25 @@ export async function runDeploy(call: Invocation, canary: string | null): Promis
   const made = await (canary === null ? ask('deploy', body) : ask('promote', { ...body, canary }));
   return followDeploy(call, made, before, canary);
 }
+
+/** Runs `limpet deploy` in a release to which `current` does not point yet, and has the supervisor move that symlink. */
+export const deployRelease: DeployRelease = async (inRelease, release, words) => {
+  const given = parseArguments(words, knownFlags(deploy));
+  const flags = new Map([...inRelease.flags, ...given.flags]);
+  const call = moveToRelease({ ...inRelease, ...given, flags }, release, release.folder);
+  try {
+    const ask = await connect(call);
+    if (!(await ask('deploys-releases', null).catch(() => false))) return 'unsupported';
+    const body = await readDeploy(call, call.words[0]);
+    const before = await ask('status', null);
+    const made = await ask('deploy-release', { ...body, program: { ...body.program, release } });
+    return (await followDeploy(call, made, before, null)) === 0 ? 'done' : 'failed';
+  } catch (error) {
+    if (!(error instanceof LimpetError)) throw error;
+    call.screen.err('', formatError(error, call.screen));
+    return 'failed';
+  }
+};
 
 const readDeploy = async (call: Invocation, file: string | undefined): Promise<QueryBody<'deploy'>> => ({
   ...(await readVersion(call, file, deployDefaults.errorsMax)),

@@ -5,17 +5,18 @@ import { text as readAll } from 'node:stream/consumers';
 import { readTestCommand, testTimeoutFlag } from '@limpet/cli-base/deploy-test/test-runner';
 import { type Command, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { refuseProblems } from '@limpet/config';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, messageOf } from '@limpet/core';
 import { realOf } from '@limpet/service/changes';
 import { readBuild } from '@limpet/service/push/build';
 import { deployPush } from '@limpet/service/push/deploy-push';
 import { readMigration, reportMigration, waitForMigration } from '@limpet/service/push/migration';
 import { ignoreSignals, lockPushes } from '@limpet/service/push/push-lock';
-import { afterUpdate, beforeUpdate, branch, isForced } from '@limpet/service/push/pushed-branch';
+import { afterUpdate, beforeUpdate, branch, isForced, readUpdates } from '@limpet/service/push/pushed-branch';
 import { testRelease } from '@limpet/service/push/release-test';
 import { dropGitVariables, GitRepository } from '@limpet/service/push/repository';
 import { absentCodes, PushSite } from '@limpet/service/push/site';
 import { listUnapplied } from '../output/release-settings.ts';
+import { deployRelease } from './deploy.ts';
 import { readRunVariables } from './run.ts';
 
 export const receive: Command = {
@@ -23,7 +24,7 @@ export const receive: Command = {
   usage: "receive [<file>] [options] [-- the app's arguments]",
   summary: 'builds and deploys a git push; the pre-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, points the current symlink to it, and deploys the file, or else the "app" of that release\'s configuration file. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The OVER environment variable sets the deploy\'s --over.',
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, and deploys the file, or else the "app" of that release\'s configuration file. The current symlink moves to the release when the deploy has succeeded. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The OVER environment variable sets the deploy\'s --over.',
   words: [0, 1],
   wordName: "the app's file in a release",
   options: [],
@@ -57,23 +58,24 @@ export const receive: Command = {
       throw usageError('limpet receive runs only in the pre-receive hook of a bare repository: use git push');
     screen.progress(null);
     bare.configure();
-    const lines = (await readAll(process.stdin)).split('\n').filter((line) => line !== '');
-    const updates = lines.map((line) => line.split(' '));
-    const [before = '', commit] = updates.find(([, to = '', name]) => name === branch && /[^0]/.test(to)) ?? [];
-    if (commit === undefined) {
-      const names = updates.map(([, , name = '']) => name.replace(/^refs\/[^/]+\//, ''));
+    const updates = readUpdates(await readAll(process.stdin));
+    const update = updates.find(({ ref, commit }) => ref === branch && /[^0]/.test(commit));
+    if (update === undefined) {
+      const names = updates.map(({ ref }) => ref.replace(/^refs\/[^/]+\//, ''));
       screen.out(
         `Nothing was deployed: this push has changed ${names.join(', ')}, and only new commits on main are deployed. To deploy a branch, push it as <branch>:main.`,
       );
       return 0;
     }
-    const site = new PushSite(dirname(folder));
+    const site = new PushSite(dirname(folder), call);
+    const { commit } = update;
     const repository = new GitRepository(folder, commit);
-    const update = { before: /[^0]/.test(before) ? before : null, commit };
     // Only a pre-receive hook has this variable.
     const quarantine = environment.GIT_QUARANTINE_PATH;
     const pushed =
-      quarantine === undefined ? afterUpdate(repository, update, site) : beforeUpdate(repository, update, quarantine);
+      quarantine === undefined
+        ? afterUpdate(repository, update, site)
+        : beforeUpdate(repository, update, updates, quarantine);
     const pushOptions = readPushOptions(environment);
     const refspec = `${isForced(repository, update) ? '+' : ''}${commit.slice(0, 12)}:${branch}`;
     dropGitVariables();
@@ -103,14 +105,18 @@ export const receive: Command = {
         build,
         readAppVariables: (release) => readAppVariables(call, site, release),
         migration: skipsMigration ? undefined : migration,
-        test: test && ((release) => testRelease(call, site, release, test)),
+        test: test && ((release) => testRelease(site, release, test)),
+        deploy: deployRelease,
         left: pushOptions.flatMap((option) => /^leave=(.+)/s.exec(option)?.[1] ?? []),
         say: screen.out,
       });
       if (isDeployed) screen.lines(await listUnapplied(call, site));
       return isDeployed ? 0 : 1;
     } finally {
-      await pushed.finish(isDeployed);
+      // The exit code has to say what serves.
+      await pushed
+        .finish(isDeployed)
+        .catch((error: unknown) => screen.out(`warning: the result cannot be recorded: ${messageOf(error)}`));
     }
   },
 };

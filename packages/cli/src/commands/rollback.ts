@@ -22,7 +22,7 @@ import { commitOf } from '@limpet/service/push/release-record';
 import { GitRepository } from '@limpet/service/push/repository';
 import { PushSite } from '@limpet/service/push/site';
 import { listUnapplied } from '../output/release-settings.ts';
-import { describeWait } from './deploy.ts';
+import { deployRelease, describeWait } from './deploy.ts';
 
 export const rollback = clientCommand({
   name: 'rollback',
@@ -83,7 +83,7 @@ async function suggestPrevious(call: Invocation, error: unknown): Promise<never>
 }
 
 async function describePrevious(call: Invocation): Promise<string | null> {
-  const site = new PushSite(await findSiteFolder(call, await findRunDir(call)));
+  const site = new PushSite(await findSiteFolder(call, await findRunDir(call)), call);
   const status = await (await connect(call))('status', null).catch(() => null);
   const [previous, serving] = [realOf(join(site.folder, 'previous')), site.releaseOf(status) ?? realOf(site.current)];
   if (previous === null || previous === serving || status?.rollout) return null;
@@ -102,9 +102,8 @@ async function rollBackPush(call: Invocation): Promise<0> {
   if (statSync(repository.folder).uid !== process.getuid?.())
     throw serviceError(`${repository.folder} belongs to another user: run the command as that user`);
   screen.progress(null);
-  const [output, say] = flags.has('--json') ? [process.stderr, screen.err] : [process.stdout, screen.out];
-  const site = new PushSite(folder, runDir, output);
-  const restored = await restorePrevious({ site, repository, left, say });
+  const site = new PushSite(folder, call, runDir);
+  const restored = await restorePrevious({ site, repository, left, say: site.say }, deployRelease);
   const { release, isServing, isChanged } = restored;
   const state = `${describeRelease(repository, release)} ${isServing ? 'serves' : 'serves from the next start on'}`;
   return printResult(call, { done: true, commit: commitOf(release) ?? null, ...restored }, [

@@ -39,7 +39,7 @@ import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
 import { planStatic } from '../start/plan-static.ts';
-import { findReleaseConfig, openJobReader } from '../start/release-config.ts';
+import { findReleaseConfig, moveToRelease, openJobReader } from '../start/release-config.ts';
 import { runCluster } from '../start/run-cluster.ts';
 import { countPassedSockets } from '../start/systemd.ts';
 
@@ -98,8 +98,11 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   const { release } =
     wanted.app ?? (wanted.staticPlan ? findReleaseLink({ file: join(call.folder, '*'), cwd: null }, call) : {});
   // The release in which the cluster was started may be deleted by now.
-  const readAgain = () =>
-    readWanted({ ...call, folder: resolveLink(call.folder, release) }, wanted.app !== null).then(withNotes);
+  const readAgain = (pushed?: string) => {
+    const again =
+      release && pushed ? moveToRelease(call, release, pushed) : { ...call, folder: resolveLink(call.folder, release) };
+    return readWanted(again, wanted.app !== null).then(withNotes);
+  };
   return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen, openJobReader(call, wanted));
 }
 

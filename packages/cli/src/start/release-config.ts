@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import type { AppCommand } from '@limpet/cli-base/app/app-command';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import { type AppOptions, type Config, loadSettings, type ReleaseLink } from '@limpet/config';
@@ -11,6 +11,18 @@ import type { StartRequest } from './plan-start.ts';
 function pathInRelease(path: string, { link, folder }: ReleaseLink): string | null {
   const root = [link, folder].find((one) => isInside(path, one));
   return root === undefined ? null : path.slice(root.length);
+}
+
+function movePath(path: string, from: ReleaseLink, release: string): string {
+  const inside = isAbsolute(path) ? pathInRelease(path, from) : null;
+  return inside === null ? path : join(release, inside);
+}
+
+/** The command as if the link pointed to `release` already. */
+export function moveToRelease(call: Invocation, from: ReleaseLink, release: string): Invocation {
+  const move = (path: string): string => movePath(path, from, release);
+  const flags = new Map([...call.flags].map(([flag, values]) => [flag, values.map(move)]));
+  return { ...call, flags, words: call.words.map(move), folder: move(call.folder) };
 }
 
 /** What the supervisor has to know about such a file. `typed` is the command line, without the file's `app`. */
@@ -33,10 +45,7 @@ export function openJobReader(
   if (first === undefined || app?.releaseConfig === undefined || ['flag', 'environment'].includes(origins.job))
     return null;
   return async (release) => {
-    const move = (path: string): string => {
-      const inside = pathInRelease(path, first);
-      return inside === null ? path : join(release, inside);
-    };
+    const move = (path: string): string => movePath(path, first, release);
     const flags = new Map(settings.config === null ? [] : [['--config', [move(settings.config)]]]);
     return (await loadSettings({ ...call, flags, folder: move(call.folder) }, ['config', 'job'])).settings.job;
   };

@@ -89,7 +89,7 @@ function handleSignals(act: (action: SignalAction) => void): void {
  */
 export async function runCluster(
   first: StartRequest,
-  readAgain: () => Promise<StartRequest>,
+  readAgain: (release?: string) => Promise<StartRequest>,
   planner: StartPlanner,
   log: StdoutLog,
   screen: Screen,
@@ -150,8 +150,8 @@ export async function runCluster(
     });
     void cluster?.stop();
   };
-  const planAgain = async (): Promise<Config> => {
-    wanted = await readAgain();
+  const planAgain = async (release?: string): Promise<Config> => {
+    wanted = await readAgain(release);
     return planner.plan(wanted);
   };
 

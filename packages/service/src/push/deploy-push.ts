@@ -1,29 +1,19 @@
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '@limpet/core';
 import { realOf, statOf } from '../changes.ts';
 import { findDatabaseOrUploads } from '../file-kinds.ts';
-import { findNamedPaths } from '../own-files.ts';
 import { sharedListOf } from '../shared-files.ts';
 import { type BuildRequest, buildRelease } from './build.ts';
-import { DataCheck, formatNames, type ReleaseChange } from './data-check.ts';
+import { formatNames, type ReleaseChange } from './data-check.ts';
 import { groupFiles } from './find-data.ts';
-import { Handover } from './handover.ts';
-import { hasMigrated, migrate, staysMigrated } from './migration.ts';
+import { migrate } from './migration.ts';
+import { finishEarlierPush, PendingPush } from './pending-push.ts';
 import { namesNoApp, readDeployWords, warnOfIgnoredApp } from './release-app.ts';
-import {
-  forgetRelease,
-  isInUse,
-  isLinkToShared,
-  listFiles,
-  listReleases,
-  pruneRelease,
-  readRecord,
-  recordMade,
-  recordNamed,
-} from './release-record.ts';
-import { SharedLinks } from './shared-links.ts';
+import { isInUse, isLinkToShared, listFiles, readRecord, recordMade, recordNamed } from './release-record.ts';
+import type { SharedLinks } from './shared-links.ts';
+import type { DeployRelease } from './site.ts';
 
 interface Push extends ReleaseChange, BuildRequest {
   readonly commit: string;
@@ -36,89 +26,98 @@ interface Push extends ReleaseChange, BuildRequest {
   readonly migration: string | undefined;
   /** Runs the owner's test, and resolves with whether the release may be deployed. */
   readonly test: ((release: string) => Promise<boolean>) | undefined;
+  readonly deploy: DeployRelease;
 }
 
-const releasesKept = 10;
+/** A push whose commit is unpacked. */
+interface UnpackedPush extends Push {
+  readonly release: string;
+  readonly pending: PendingPush;
+  readonly links: SharedLinks;
+}
+
+/** Returns whether the push may go on. If it may not, the step has said why. */
+type Step = (push: UnpackedPush) => boolean | Promise<boolean>;
+
+/** These come before the commit point, so they leave `current` and the files of other releases as they are. */
+const steps: readonly Step[] = [
+  linkShared,
+  // A build may migrate a shared database, so this check comes first.
+  ({ pending, pushWords }) => !pending.check.refusesPush('before the build', pushWords),
+  build,
+  linkShared,
+  recordBuild,
+  checkStart,
+  checkData,
+  runMigration,
+  runTest,
+];
+
 const pollMs = 200;
 
 /** Builds a release from the commit, and deploys it unless that would lose data. Returns whether it is now the current release. */
 export async function deployPush(push: Push): Promise<boolean> {
-  const { site, say } = push;
-  // The release to which `current` points, and the one that has the users. They differ while a release waits for the next start, and after
-  // a rollback that has left the link.
-  const linked = realOf(site.current);
-  const serving = linked && (site.releaseOf(await site.askStatus()) ?? linked);
-  const release = await makeReleaseFolder(push);
-  const [check, handover] = [new DataCheck(push, release, serving), new Handover(release, serving)];
-  const links = await buildAndTest(push, release, check, handover);
-  if (links === null) return false;
-  for (const path of links.unused)
-    say(
-      `The pushed ${path} is not used, because the releases share ${join(site.folder, 'shared', path)}. To use it, replace that file, or delete its line in ${sharedListOf(site.folder)}.`,
-    );
+  const { site, repository, commit, app, left, say } = push;
+  const earlier = PendingPush.find(push);
+  const status = earlier?.hasReachedDeploy
+    ? await site.waitForDeploy(site.current, 'An interrupted push is still being deployed. This one waits for it.')
+    : realOf(site.current) === null
+      ? null
+      : await site.askStatus();
+  if (earlier?.isCommitted === false) earlier.discard();
+  else if (finishEarlierPush(push, status) === commit) return true;
 
-  const appWords = (await readDeployWords(push.appWords, release, site.service)) ?? [];
-  const verdict = await site.switchTo(release, () => ['deploy', ...push.deployFlags, ...appWords], say);
-  if (verdict === 'rejected' || verdict === 'unknown') {
-    if (hasMigrated(release)) say(staysMigrated);
-    if (linked === null) return false;
-    site.point('current', linked);
-    links.undo();
-    say(`Nothing was deployed: current points to ${basename(linked)} again.`);
-    const hasData = check.reportWithdrawn(serving ?? linked);
-    // Without an answer, a cluster may be starting from the release just now.
-    if (verdict === 'rejected' && !hasData && !isInUse(release)) prune(push, release);
-    return false;
-  }
-  // A cluster that could not take the release goes on writing in the old one.
-  const isOldServing = verdict === 'installed' && listReleases(site.folder).some(isInUse);
-  if (!isOldServing) handover.complete();
-  links.commit();
-  if (serving !== null) site.point('previous', serving);
-  const withData = check.reportDeployed();
-  if (!isOldServing) pruneOld(push, withData);
-  return true;
-}
-
-/** Returns the release's links to shared files if it may be deployed. Otherwise removes the release, and returns null. */
-async function buildAndTest(
-  push: Push,
-  release: string,
-  check: DataCheck,
-  handover: Handover,
-): Promise<SharedLinks | null> {
-  const { site, repository, commit } = push;
+  // The link does not name the release that has the users while a release waits for the next start, or after a plain rollback.
+  const replaced = site.releaseOf(status) ?? realOf(site.current);
+  const release = await nameRelease(push);
+  const pending = new PendingPush(push, { commit, app, left, release, replaced });
   let links: SharedLinks | undefined;
-  let [isBuilt, isReady] = [false, false];
+  let verdict: Awaited<ReturnType<typeof site.switchTo>> = 'rejected';
   try {
+    pending.begin();
+    mkdirSync(release, { recursive: true });
     repository.extract(commit, release);
-    const namedPaths = site.service === undefined ? null : findNamedPaths(site.service);
-    links = new SharedLinks(release, repository, namedPaths, handover);
-    isBuilt = await prepareRelease(push, release, links, check);
-    isReady = isBuilt && (await migrateAndTest(push, release, links, check));
-    return isReady ? links : null;
+    links = pending.openLinks(listFiles(release));
+    const unpacked = { ...push, release, pending, links };
+    for (const step of steps) if (!(await step(unpacked))) return false;
+    verdict = await switchOver(unpacked);
+  } catch (error) {
+    if (!pending.isCommitted) throw error;
+    say(`warning: the release is deployed, but a later step has failed: ${messageOf(error)}`);
   } finally {
-    if (!isReady) {
-      if (hasMigrated(release)) push.say(staysMigrated);
-      links?.undo();
-      // The owner may want the report of a failed test.
-      if (isBuilt) prune(push, release);
-      else rmSync(release, { recursive: true, force: true });
-      forgetRelease(release);
+    if (pending.isCommitted) pending.finish(verdict === 'serves', links);
+    // A supervisor that takes over goes on with the deploy.
+    else if (verdict === 'unknown' && isInUse(release))
+      say('The cluster does not answer, and may still finish the deploy. When it runs again, repeat this push.');
+    else {
+      if (pending.hasReachedDeploy) say(`Nothing was deployed: the cluster has not accepted ${basename(release)}.`);
+      pending.discard();
     }
   }
+  return pending.isCommitted;
 }
 
-async function makeReleaseFolder({ site, repository, commit }: Push): Promise<string> {
+async function nameRelease({ site, repository, commit }: Push): Promise<string> {
   for (;;) {
     const time = new Date()
       .toISOString()
       .replace(/[-:]|\..*/g, '')
       .replace('T', '-');
     const release = join(site.folder, 'releases', `${time}-${repository.run('rev-parse', '--short', commit)}`);
-    if (mkdirSync(release, { recursive: true }) !== undefined) return release;
+    if (statOf(release) === undefined) return release;
     await sleep(pollMs);
   }
+}
+
+function refuse({ say }: Push, why: string): false {
+  say(`Nothing was deployed: ${why.replace(/\.$/, '')}.`);
+  return false;
+}
+
+/** It runs again after the build, which may have deleted or replaced a link. */
+function linkShared({ links }: UnpackedPush): boolean {
+  links.link();
+  return true;
 }
 
 /** A push does not bring the content of submodules and of Git LFS. */
@@ -136,70 +135,71 @@ function reportMissing({ repository, commit, say }: Push, release: string): void
     say(`warning: a push includes only the Git LFS pointers for these files: ${formatNames(pointers)}. ${remedy}`);
 }
 
-/** Returns whether the release is built, can start, and lacks no data. */
-async function prepareRelease(push: Push, release: string, links: SharedLinks, check: DataCheck): Promise<boolean> {
-  const { site, repository, commit, say } = push;
-  links.link();
-  // A build may migrate a shared database, so the check comes first.
-  if (check.refusesPush('before the build', push.pushWords)) return false;
+async function build(push: UnpackedPush): Promise<boolean> {
+  const { repository, commit, release } = push;
   reportMissing(push, release);
   const failure = await buildRelease(push, release, repository.listFiles(commit));
-  if (failure !== null) {
-    say(`Nothing was deployed: ${failure.replace(/\.$/, '')}.`);
-    return false;
-  }
-  links.link();
+  return failure === null || refuse(push, failure);
+}
+
+function recordBuild({ release }: UnpackedPush): boolean {
   recordMade(release);
+  return true;
+}
+
+/** A deploy reads less of a release than the next start does. */
+async function checkStart(push: UnpackedPush): Promise<boolean> {
+  const { site, release, appWords, say } = push;
   if (statOf(site.limpetIn(release).file) === undefined) {
     const otherWay =
       site.service === undefined
         ? ''
         : ` To use the machine's Limpet instead, run npm uninstall limpet in ${site.service.folder}, and then limpet service install.`;
-    say(`Nothing was deployed: the release has no Limpet. Add it to the dependencies in package.json.${otherWay}`);
-    return false;
+    return refuse(push, `the release has no Limpet. Add it to the dependencies in package.json.${otherWay}`);
   }
-  const ignoredApp = await warnOfIgnoredApp(push.appWords, release, site);
+  const ignoredApp = await warnOfIgnoredApp(appWords, release, site);
   if (ignoredApp !== null) say(ignoredApp);
-  if (!site.canStart(release)) {
-    say(
-      'Nothing was deployed: Limpet could not start in this release. Push what it lacks, or name that with limpet service install --shared <path>.',
+  if (!site.canStart(release))
+    return refuse(
+      push,
+      'Limpet could not start in this release. Push what it lacks, or name that with limpet service install --shared <path>',
     );
-    return false;
-  }
-  if (!site.hasOnlyFiles && (await readDeployWords(push.appWords, release, site.service)) === null) {
-    say(`Nothing was deployed: the release ${namesNoApp}.`);
-    return false;
-  }
-  // The app has gone on writing during the build.
-  return !check.refusesPush('after the build', push.pushWords);
+  if (!site.hasOnlyFiles && (await readDeployWords(appWords, release, site.service)) === null)
+    return refuse(push, `the release ${namesNoApp}`);
+  return true;
 }
 
-/** Returns whether the release may be deployed after its migration and its test, if it has those. */
-async function migrateAndTest(push: Push, release: string, links: SharedLinks, check: DataCheck): Promise<boolean> {
-  const { site, migration, test, say } = push;
-  if (migration !== undefined) {
-    const shared = listFiles(release).filter((path) => isLinkToShared(release, path));
-    if (!(await migrate(site, release, migration, say))) return false;
-    // Such a copy lacks what users write meanwhile, and the shared file lacks the migration.
-    const replaced = shared.filter((path) => statOf(join(release, path)) && !isLinkToShared(release, path));
-    if (replaced.length > 0) {
-      say(
-        `Nothing was deployed: the migration has put its own copy in place of the shared ${formatNames(replaced)}. Let it change the file that the symlink points to, or keep the file in a shared folder.`,
-      );
-      return false;
-    }
-    nameWritten(push, release, 'migration');
-  }
-  if (test === undefined) return true;
-  if (!(await test(release))) return false;
+/** The app goes on writing during the build and the test. */
+function checkData({ pending, pushWords }: UnpackedPush): boolean {
+  return !pending.check.refusesPush('after the build', pushWords);
+}
+
+async function runMigration(push: UnpackedPush): Promise<boolean> {
+  const { site, release, migration, say } = push;
+  if (migration === undefined) return true;
+  const shared = listFiles(release).filter((path) => isLinkToShared(release, path));
+  if (!(await migrate(site, release, migration, say))) return false;
+  // Such a copy lacks what users write meanwhile, and the shared file lacks the migration.
+  const replaced = shared.filter((path) => statOf(join(release, path)) && !isLinkToShared(release, path));
+  if (replaced.length > 0)
+    return refuse(
+      push,
+      `the migration has put its own copy in place of the shared ${formatNames(replaced)}. Let it change the file that the symlink points to, or keep the file in a shared folder`,
+    );
+  nameWritten(push, 'migration');
+  return true;
+}
+
+async function runTest(push: UnpackedPush): Promise<boolean> {
+  if (push.test === undefined) return true;
   // If the tested app has saved a shared file by rename, its copy lacks what users have written since.
-  links.link();
-  nameWritten(push, release, 'test');
-  return !check.refusesPush('after the build', push.pushWords);
+  if (!(await push.test(push.release)) || !linkShared(push)) return false;
+  nameWritten(push, 'test');
+  return checkData(push);
 }
 
 /** Otherwise a test's own reports, or a migration's dump of the schema, would stop each next push. */
-function nameWritten({ say }: Push, release: string, step: 'migration' | 'test'): void {
+function nameWritten({ release, say }: UnpackedPush, step: 'migration' | 'test'): void {
   const records = [readRecord('made', release), readRecord('named', release)];
   const written = listFiles(release).filter(
     (path) =>
@@ -213,23 +213,13 @@ function nameWritten({ say }: Push, release: string, step: 'migration' | 'test')
   say(`These files were written during the ${step}. Unless they change, the next push leaves them behind: ${names}`);
 }
 
-function prune({ say }: Push, release: string): void {
-  const left = pruneRelease(release);
-  if (left !== null)
+/** The commit point is in here: `current` moves to the release. */
+async function switchOver({ site, release, pending, links, appWords, deployFlags, deploy, say }: UnpackedPush) {
+  for (const path of links.unused)
     say(
-      `The release ${basename(release)} is pruned. No push or build has created these files, so they stay in ${left.folder}: ${formatNames(groupFiles(left.folder, left.files, []).names)}`,
+      `The pushed ${path} is not used, because the releases share ${join(site.folder, 'shared', path)}. To use it, replace that file, or delete its line in ${sharedListOf(site.folder)}.`,
     );
-}
-
-function pruneOld(push: Push, withData: readonly string[]): void {
-  const { folder } = push.site;
-  const kept = [...withData, ...['current', 'previous'].map((name) => realOf(join(folder, name)))];
-  for (const old of listReleases(folder).slice(0, -releasesKept)) {
-    try {
-      if (!kept.includes(old) && !isInUse(old)) prune(push, old);
-    } catch (error) {
-      // The new release serves, so git must accept the push.
-      push.say(`warning: the release ${basename(old)} could not be pruned: ${messageOf(error)}`);
-    }
-  }
+  const words = (await readDeployWords(appWords, release, site.service)) ?? [];
+  pending.beginDeploy();
+  return await site.switchTo(release, () => ['deploy', ...deployFlags, ...words], deploy);
 }

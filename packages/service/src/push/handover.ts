@@ -1,7 +1,7 @@
 import { copyFileSync, linkSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hasLinkAbove } from '../app-files.ts';
-import { pointLink, realOf, statOf } from '../changes.ts';
+import { draftOf, pointLink, realOf, statOf } from '../changes.ts';
 import { isSqlite } from '../file-kinds.ts';
 import { besideRelease, isLinkToShared, listReleases, readRecord, siteOf } from './release-record.ts';
 
@@ -18,10 +18,11 @@ export class Handover {
   readonly #replaced: string | null;
   readonly #shared: string;
   readonly #link: string;
-  readonly #paths = new Set<string>();
+  /** The shared files that the new release reaches through the replaced one. */
+  readonly paths: Set<string>;
 
-  constructor(release: string, replaced: string | null) {
-    [this.#release, this.#replaced] = [release, replaced];
+  constructor(release: string, replaced: string | null, paths: readonly string[] = []) {
+    [this.#release, this.#replaced, this.paths] = [release, replaced, new Set(paths)];
     [this.#shared, this.#link] = [join(siteOf(release), 'shared'), besideRelease('handover', release)];
   }
 
@@ -29,13 +30,13 @@ export class Handover {
   targetOf(path: string): string {
     const replaced = this.#replaced;
     if (replaced !== null && this.#canPass(path, replaced)) {
-      if (this.#paths.size === 0) {
+      if (this.paths.size === 0) {
         mkdirSync(dirname(this.#link), { recursive: true });
         pointLink(this.#link, replaced);
       }
-      this.#paths.add(path);
+      this.paths.add(path);
     }
-    return join(this.#paths.has(path) ? this.#link : this.#shared, path);
+    return join(this.paths.has(path) ? this.#link : this.#shared, path);
   }
 
   /** Whether the new release has to reach this path through the replaced one, which has or will get its newest content. */
@@ -50,7 +51,7 @@ export class Handover {
 
   /** For a release that serves. The other releases then follow its link, so that a rollback finds the newest content too. */
   complete(): void {
-    const [replaced, paths] = [this.#replaced, [...this.#paths]];
+    const [replaced, paths] = [this.#replaced, [...this.paths]];
     if (replaced === null || paths.length === 0) return;
     const files = paths.map((path) => ({ path, home: join(this.#shared, path), used: realOf(join(replaced, path)) }));
     for (const { home, used } of files) if (used !== null && used !== realOf(home)) replaceWith(used, home);
@@ -89,8 +90,9 @@ export function isSuperseded(release: string, path: string, next: string): boole
 
 /** By a hard link if it can, because the new version may have the file open. */
 function replaceWith(file: string, home: string): void {
-  const draft = `${home}.new-by-limpet-${process.pid}`;
+  const draft = draftOf(home);
   mkdirSync(dirname(home), { recursive: true });
+  rmSync(draft, { force: true });
   try {
     linkSync(file, draft);
   } catch {

@@ -1,5 +1,4 @@
 import { basename, join, relative } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { hasOneNode } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
 import { isInside } from '../app-files.ts';
@@ -9,11 +8,13 @@ import { serviceError } from '../machine.ts';
 import { DataCheck, type ReleaseChange } from './data-check.ts';
 import { Handover } from './handover.ts';
 import { hasMigrated, staysMigrated } from './migration.ts';
+import { finishEarlierPush } from './pending-push.ts';
 import { ignoreSignals, lockPushes } from './push-lock.ts';
 import { namesNoApp, readDeployWords } from './release-app.ts';
 import { commitOf } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 import { SharedLinks } from './shared-links.ts';
+import type { DeployRelease } from './site.ts';
 
 /* After a rollback, the links `current` and `previous` point to the same release. So a second rollback has nowhere to go. */
 
@@ -27,17 +28,21 @@ export interface RestoredRelease {
   readonly isChanged: boolean;
 }
 
-const pollMs = 1_000;
 const quickerWay =
   'This command waits for it to finish. While it is moving users, limpet rollback rolls it back at once.';
 
 /** Makes the release before the last push the current one. Throws LIMPET_SERVICE if it cannot, and leaves the links as they were. */
-export async function restorePrevious(request: RollbackRequest): Promise<RestoredRelease> {
+export async function restorePrevious(request: RollbackRequest, deploy: DeployRelease): Promise<RestoredRelease> {
   const { site, repository, say } = request;
   const meant = realOf(site.current);
   process.chdir(repository.folder);
   using _lock = await lockPushes(() => say(`A push or a rollback is under way. ${quickerWay}`));
-  const [current, previous] = [realOf(site.current), realOf(join(site.folder, 'previous'))];
+  // A deploy that is no push, or whose push was killed, does not hold the lock.
+  const linkOf = (name: string): string | null => realOf(join(site.folder, name));
+  const status = await site.waitForDeploy(linkOf('previous') ?? site.current, `A deploy is under way. ${quickerWay}`);
+  if (status === 'unknown') throw refusal('limpet status gets no answer from the cluster');
+  finishEarlierPush(request, status);
+  const [current, previous] = [linkOf('current'), linkOf('previous')];
   if (current === null || previous === null)
     throw refusal(`${site.folder} has no previous release. Push the commit that you want to serve`);
   // The push may have brought the repair, or taken the broken release back by itself.
@@ -45,22 +50,27 @@ export async function restorePrevious(request: RollbackRequest): Promise<Restore
     throw refusal(
       `while this command waited, ${describeRelease(repository, current)} has become the current release. To go back to ${describeRelease(repository, previous)}, run it again`,
     );
-  const restored = await restore(request, current, previous);
+  const restored = await restore(request, deploy, status, current, previous);
   if (restored.isChanged && hasMigrated(current)) say(staysMigrated);
   return restored;
 }
 
 const refusal = (why: string): Error => serviceError(`nothing was rolled back: ${why}`);
 
-async function restore(request: RollbackRequest, current: string, previous: string): Promise<RestoredRelease> {
-  const { site, repository, say } = request;
-  const status = await waitForDeploy(request, previous);
+async function restore(
+  request: RollbackRequest,
+  deploy: DeployRelease,
+  status: Status | null,
+  current: string,
+  previous: string,
+): Promise<RestoredRelease> {
+  const { site, repository } = request;
   const serving = site.releaseOf(status);
   if (current === previous && (status === null || serving === previous))
     return { release: previous, isServing: status !== null, isChanged: false };
   // A plain rollback has taken the users back already, and has left the link.
   if (serving !== null && serving !== current && current !== previous) {
-    for (const link of ['current', 'previous'] as const) site.point(link, serving);
+    for (const link of ['previous', 'current'] as const) site.point(link, serving);
     return { release: serving, isServing: true, isChanged: true };
   }
 
@@ -68,7 +78,8 @@ async function restore(request: RollbackRequest, current: string, previous: stri
   const app = status?.appFile ? relative(withdrawn, status.appFile) : (site.service?.start.words[0] ?? '');
   const change = { ...request, app, commit: commitOf(previous) };
   // For a service, the install has linked into all releases whatever has become shared since.
-  if (site.service === undefined) new SharedLinks(previous, repository, null, new Handover(previous, null)).commit();
+  if (site.service === undefined)
+    new SharedLinks(previous, [], repository, null, new Handover(previous, null)).linkMissing();
   if (new DataCheck(change, previous, withdrawn).refusesRollback(withdrawn))
     throw refusal('the previous release would lack or reset data');
   if (!site.canStart(previous)) throw refusal(`Limpet could not start in ${previous}`);
@@ -82,26 +93,11 @@ async function restore(request: RollbackRequest, current: string, previous: stri
   // A deploy by hand may have kept the withdrawn release for open pages.
   for (const kept of status === null ? [] : listKept(status))
     if (kept.isOf(withdrawn)) site.limpet(previous, ['canary', 'recall', kept.name]);
-  const verdict = await site.switchTo(previous, (before) => chooseCommand(before, previous, appWords), say);
-  if (verdict === 'rejected' || verdict === 'unknown') {
-    site.point('current', withdrawn);
-    throw refusal(
-      `the cluster has not accepted ${basename(previous)}, so current points to ${basename(withdrawn)} again`,
-    );
-  }
+  const verdict = await site.switchTo(previous, (before) => chooseCommand(before, previous, appWords), deploy);
+  if (verdict === 'rejected' || verdict === 'unknown')
+    throw refusal(`the cluster has not accepted ${basename(previous)}`);
   new DataCheck(change, withdrawn, null).reportWithdrawn(previous);
   return { release: previous, isServing: verdict === 'serves', isChanged: true };
-}
-
-/** A deploy that is no push, or whose push was killed, does not hold the lock. Returns the status after it, or null without a cluster. */
-async function waitForDeploy({ site, say }: RollbackRequest, release: string): Promise<Status | null> {
-  for (let isFirst = true; ; isFirst = false) {
-    const status = await site.askStatus(release);
-    if (status === 'unknown') throw refusal(`limpet status gets no answer from the cluster in ${release}`);
-    if (status === null || status.rollout === null) return status;
-    if (isFirst) say(`A deploy is under way. ${quickerWay}`);
-    await sleep(pollMs);
-  }
 }
 
 /** The old versions that deploys keep, the newest first. The status does not name their releases, but their workers work in them. */

@@ -13,11 +13,21 @@ import type { PushSite } from './site.ts';
 
 export const branch = 'refs/heads/main';
 
-/** One line of a hook's input. Null stands for a branch that does not exist. */
-export interface BranchUpdate {
+/** One line of a hook's input. */
+export interface RefUpdate {
+  readonly ref: string;
+  /** Null if the ref is new. */
   readonly before: string | null;
+  /** All zeros if the push deletes the ref. */
   readonly commit: string;
 }
+
+export const readUpdates = (input: string): readonly RefUpdate[] =>
+  Array.from(input.matchAll(/^(\S+) (\S+) (.+)$/gm), ([, before = '', commit = '', ref = '']) => ({
+    ref,
+    before: /[^0]/.test(before) ? before : null,
+    commit,
+  }));
 
 export interface PushedBranch {
   /** Call with the lock of pushes. Returns why the commit must not be deployed, or null. */
@@ -32,14 +42,19 @@ const pollMs = 50;
 
 const tipOf = (repository: GitRepository): string | null => repository.run('rev-parse', '--verify', '--quiet', branch);
 
-export const isForced = (repository: GitRepository, { before, commit }: BranchUpdate): boolean =>
+export const isForced = (repository: GitRepository, { before, commit }: RefUpdate): boolean =>
   before !== null && !repository.isAncestor(before, commit);
 
 /** For a pre-receive hook. Call it at once, while this process still has git's variables. */
-export function beforeUpdate(repository: GitRepository, update: BranchUpdate, quarantine: string): PushedBranch {
+export function beforeUpdate(
+  repository: GitRepository,
+  update: RefUpdate,
+  all: readonly RefUpdate[],
+  quarantine: string,
+): PushedBranch {
   const { before, commit } = update;
   const acceptedFile = join(repository.folder, 'limpet-accepted');
-  const objection = findObjection(repository, update);
+  const objection = findObjection(repository, update, all);
   if (objection === null) repository.keepObjects(quarantine);
   return {
     async check() {
@@ -66,13 +81,22 @@ export function beforeUpdate(repository: GitRepository, update: BranchUpdate, qu
 }
 
 /** git runs the hook also for a push that it is going to reject, which must not be deployed. */
-function findObjection(repository: GitRepository, update: BranchUpdate): string | null {
-  if (repository.run('cat-file', '-t', update.commit) !== 'commit') return 'main can only point to a commit';
-  if (!repository.hasHistoryOf(update.commit))
+function findObjection(repository: GitRepository, main: RefUpdate, all: readonly RefUpdate[]): string | null {
+  if (repository.run('cat-file', '-t', main.commit) !== 'commit') return 'main can only point to a commit';
+  if (!repository.hasHistoryOf(main.commit))
     return 'the repository did not accept shallow clones yet, or the push is incomplete. Push again';
-  const deniesForce = repository.run('config', '--type=bool', 'receive.denyNonFastForwards') === 'true';
-  if (deniesForce && isForced(repository, update)) return 'receive.denyNonFastForwards forbids a forced push';
-  return repository.passesUpdateHook(branch, update.before, update.commit) ? null : 'the update hook has refused it';
+  const denies = (name: string): boolean => repository.run('config', '--type=bool', `receive.${name}`) === 'true';
+  // With --atomic, git rejects main if it rejects any other ref. A hook is not told whether a push is atomic.
+  for (const update of all) {
+    const { ref, before, commit } = update;
+    const [isBranch, isDeleted] = [ref.startsWith('refs/heads/'), !/[^0]/.test(commit)];
+    const name = ref === branch ? 'it' : `${ref}. Push main without it`;
+    if (isBranch && isDeleted && denies('denyDeletes')) return `receive.denyDeletes forbids deleting ${name}`;
+    if (isBranch && !isDeleted && denies('denyNonFastForwards') && isForced(repository, update))
+      return `receive.denyNonFastForwards forbids a forced push of ${name}`;
+    if (!repository.passesUpdateHook(ref, before, commit)) return `the update hook has refused ${name}`;
+  }
+  return null;
 }
 
 /** Prints the line, and resolves with whether git still reads the hook's output. git dies when it notices a lost connection. */
@@ -80,7 +104,7 @@ const tellGit = (line: string): Promise<boolean> =>
   new Promise((resolve) => process.stdout.write(`${line}\n`, (error) => resolve(!error)));
 
 /** For a post-receive hook. */
-export function afterUpdate(repository: GitRepository, { before, commit }: BranchUpdate, site: PushSite): PushedBranch {
+export function afterUpdate(repository: GitRepository, { before, commit }: RefUpdate, site: PushSite): PushedBranch {
   return {
     check: async () => (tipOf(repository) === commit ? null : 'a later push has replaced this one'),
     /** Moves the branch back, unless a later push has moved it on. Otherwise git would call the same push up to date. */

@@ -1,7 +1,6 @@
 import { readConfiguredApp } from '@limpet/cli-base/line/flag-values';
 import { printable } from '@limpet/core';
 import type { Service } from '../installed-services.ts';
-import type { PushSite } from './site.ts';
 
 export const namesNoApp = 'has no configuration file with an "app", such as app: server.js in limpet.config.yaml';
 
@@ -28,7 +27,7 @@ export async function readDeployWords(
 export async function warnOfIgnoredApp(
   [named = '--']: readonly string[],
   release: string,
-  { current, service }: PushSite,
+  { current, service }: { readonly current: string; readonly service: Service | undefined },
 ): Promise<string | null> {
   if (named === '--') return null;
   const read = (folder: string) => readConfiguredApp({ flags: configFlagsOf(service), folder }).catch(() => undefined);

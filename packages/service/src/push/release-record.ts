@@ -1,17 +1,8 @@
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { allPids, platform, readProcLink } from '@limpet/system';
 import { isInside, walk } from '../app-files.ts';
-import { statOf } from '../changes.ts';
+import { statOf, writeWhole } from '../changes.ts';
 import { isOwnLink } from '../shared-files.ts';
 
 /*
@@ -34,6 +25,9 @@ export const besideRelease = (folder: (typeof folderNames)[number], release: str
 export function forgetRelease(release: string): void {
   for (const folder of folderNames) rmSync(besideRelease(folder, release), { force: true });
 }
+
+/** Has what a push needs to finish or take back its work. It exists from the first step of a push to the last. */
+export const pendingFolderOf = (site: string): string => join(site, 'pending');
 
 /** Undefined for the copy of the app's folder. */
 export const commitOf = (release: string): string | undefined =>
@@ -61,7 +55,7 @@ const lineOf = (path: string): string => `./${path.replaceAll('\n', '//n')}\n`;
 
 function writeRecord(file: string, paths: readonly string[]): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, paths.map(lineOf).join(''));
+  writeWhole(file, paths.map(lineOf).join(''));
 }
 
 export const recordMade = (release: string): void => writeRecord(besideRelease('made', release), listFiles(release));
@@ -116,12 +110,15 @@ export function pruneRelease(release: string): { readonly folder: string; readon
       // It has files that stay.
     }
   }
-  forgetRelease(release);
-  if (!existsSync(release)) return null;
   const folder = join(siteOf(release), 'left', basename(release));
-  mkdirSync(dirname(folder), { recursive: true });
-  renameSync(release, folder);
-  return { folder, files: listFiles(folder) };
+  const hasRest = existsSync(release);
+  if (hasRest) {
+    mkdirSync(dirname(folder), { recursive: true });
+    renameSync(release, folder);
+  }
+  // Without its records, the rest of a release would look like data.
+  forgetRelease(release);
+  return hasRest ? { folder, files: listFiles(folder) } : null;
 }
 
 /** Whether a process works in the release, such as the supervisor or a version that is kept. Without /proc, that cannot be excluded. */

@@ -1,31 +1,23 @@
 import { startRunner, type TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
-import type { Invocation } from '@limpet/cli-base/line/command';
 import { readConfiguredApp, readVersion } from '@limpet/cli-base/line/flag-values';
 import { LimpetError } from '@limpet/core';
 import { endSignals } from './push-lock.ts';
-import { configFlagsOf } from './release-app.ts';
 import type { PushSite } from './site.ts';
 
-/**
- * Tests a built release as `limpet deploy --test` would, and returns whether it may be deployed. That command would need the link `current`
- * to point to the release, so a restart or a killed push could give users code that has not passed.
- */
+/** Tests a built release as `limpet deploy --test` would, and returns whether it may be deployed. */
 export async function testRelease(
-  receive: Invocation,
   site: PushSite,
   release: string,
   { command, timeoutMs }: TestCommand,
 ): Promise<boolean> {
-  const say = receive.screen.out;
+  const { say } = site;
   // This push may be the repair of a service that does not start.
   if ((await site.askStatus(release)) === null) {
     say('warning: this release is not tested, because no cluster can run it now.');
     return true;
   }
-  const environment = site.variablesIn(release);
-  const flags = new Map(configFlagsOf(site.service));
-  if (site.runDir !== undefined) flags.set('--run-dir', [site.runDir]);
-  const call = { ...receive, flags, environment, folder: release };
+  const call = site.callIn(release);
+  const { environment } = call;
   const runner = startRunner(command, false, { cwd: release, env: environment }).on('error', () => {});
   for (const signal of endSignals) process.once(signal, () => runner.destroy());
   try {

@@ -20,7 +20,7 @@ function pushLogo(onServer: string) {
   writeFileSync(logo, onServer);
   const repository = new GitRepository(join(site, 'work/.git'));
   repository.extract('HEAD', release);
-  const links = new SharedLinks(release, repository, [], new Handover(release, null));
+  const links = new SharedLinks(release, ['uploads/logo.svg'], repository, [], new Handover(release, null));
   links.link();
   return { links, release, logo };
 }

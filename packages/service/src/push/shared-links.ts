@@ -1,14 +1,34 @@
 import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hasLinkAbove, isInside, sqliteEndings } from '../app-files.ts';
-import { Changes, realOf, statOf } from '../changes.ts';
+import { Changes, draftOf, realOf, statOf } from '../changes.ts';
 import { holdsCode, isSameFile, readSharedList } from '../shared-files.ts';
 import type { Handover } from './handover.ts';
-import { isLinkToShared, listFiles, siteOf } from './release-record.ts';
+import { isLinkToShared, listFiles, pendingFolderOf, siteOf } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 
-/** Until the release serves, it keeps here the pushed files that are to replace shared ones. */
-const pendingFolder = '.limpet-pending';
+/** Until its end, a push keeps the pushed files that it has `added` to `shared`, and its `updates` of an earlier push's files there. */
+const keptFolderOf = (site: string, kind: 'added' | 'updates'): string => join(pendingFolderOf(site), kind);
+
+function listKept(site: string, kind: 'added' | 'updates') {
+  const folder = keptFolderOf(site, kind);
+  const paths = statOf(folder) === undefined ? [] : listFiles(folder);
+  return paths.map((path) => ({ kept: join(folder, path), home: join(site, 'shared', path) }));
+}
+
+/** Nobody finds a part of the file. */
+function copyWhole(from: string, to: string): void {
+  copyFileSync(from, draftOf(to));
+  renameSync(draftOf(to), to);
+}
+
+/** Takes out of `shared` what a push that was not deployed has put there. A file that the app has changed meanwhile is data. */
+export function withdrawAdded(site: string): void {
+  for (const { kept, home } of listKept(site, 'added')) {
+    rmSync(draftOf(home), { force: true });
+    if (isSameFile(kept, home) && !statOf(`${home}-wal`)?.size) rmSync(home);
+  }
+}
 
 /** Links the shared paths into a new release. What git tracks is code, unless the operator has named it. */
 export class SharedLinks {
@@ -19,20 +39,21 @@ export class SharedLinks {
   readonly #named: readonly string[] | null;
   readonly #handover: Handover;
   readonly #tracked: readonly string[];
-  /** What this push has added to `shared`. */
-  readonly #added = new Changes();
-  /** Pushed files that replace an earlier push's in `shared`, by their place there. */
-  readonly #updates = new Map<string, string>();
   /** From then on, the release's own files may be data. */
   #hasServed = false;
   /** The pushed files in whose place the release has a shared file with other content. */
   readonly unused = new Set<string>();
 
-  /** The release must have only the files of its commit. */
-  constructor(release: string, repository: GitRepository, named: readonly string[] | null, handover: Handover) {
+  /** `tracked`: the files that the push has brought. */
+  constructor(
+    release: string,
+    tracked: readonly string[],
+    repository: GitRepository,
+    named: readonly string[] | null,
+    handover: Handover,
+  ) {
     [this.#site, this.#release, this.#repository, this.#named] = [siteOf(release), release, repository, named];
-    this.#handover = handover;
-    this.#tracked = listFiles(release);
+    [this.#handover, this.#tracked] = [handover, tracked];
   }
 
   #homeOf(path: string): string {
@@ -85,31 +106,32 @@ export class SharedLinks {
     const [own, home] = [join(this.#release, path), this.#homeOf(path)];
     if (!statOf(own)?.isFile()) return;
     const real = realOf(home);
-    if (statOf(home) === undefined) {
-      this.#added.makeFolder(dirname(home));
-      copyFileSync(own, home);
-      const copiedMs = statOf(home)?.mtimeMs;
-      // A file that the app has changed meanwhile is data.
-      this.#added.onUndo(() => statOf(home)?.mtimeMs === copiedMs && rmSync(home));
-    } else if (real === null || isSameFile(own, real)) return;
-    else if (!this.#isNamed(path) && this.#repository.hasContent(real)) {
-      const kept = join(this.#release, pendingFolder, String(this.#updates.size));
+    const keep = (kind: 'added' | 'updates'): string => {
+      const kept = join(keptFolderOf(this.#site, kind), path);
       mkdirSync(dirname(kept), { recursive: true });
-      renameSync(own, kept);
-      this.#updates.set(real, kept);
-    } else this.unused.add(path);
+      copyFileSync(own, kept);
+      return kept;
+    };
+    if (statOf(home) === undefined) {
+      new Changes().makeFolder(dirname(home));
+      copyWhole(keep('added'), home);
+    } else if (real === null || isSameFile(own, real)) return;
+    else if (!this.#isNamed(path) && this.#repository.hasContent(real)) keep('updates');
+    else this.unused.add(path);
   }
 
-  /** For a release that serves. It also gets what the old version has added meanwhile to a folder that holds code. */
-  commit(): void {
+  /** For a release that has served. It gets what has become shared since, such as a new file in a folder that holds code. */
+  linkMissing(): void {
     this.#hasServed = true;
     this.link();
-    for (const [home, kept] of this.#updates) if (this.#repository.hasContent(home)) copyFileSync(kept, home);
-    rmSync(join(this.#release, pendingFolder), { recursive: true, force: true });
   }
 
-  /** Takes out of `shared` what this push has put there. */
-  undo(): void {
-    this.#added.undo();
+  /** For a push that is deployed. */
+  commit(): void {
+    this.linkMissing();
+    for (const { kept, home } of listKept(this.#site, 'updates')) {
+      const real = realOf(home);
+      if (real !== null && this.#repository.hasContent(real)) copyWhole(kept, real);
+    }
   }
 }

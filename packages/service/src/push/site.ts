@@ -1,14 +1,28 @@
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { basename, delimiter, dirname, join, relative, sep } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Invocation } from '@limpet/cli-base/line/command';
+import type { ReleaseLink } from '@limpet/config';
 import type { Status } from '@limpet/supervisor';
 import { pointLink, realOf } from '../changes.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';
 import { hasApp, readServices, type Service, startArguments, stateFolderOf } from '../installed-services.ts';
 import { tryProgram } from '../machine.ts';
-import { isInUse } from './release-record.ts';
+import { configFlagsOf } from './release-app.ts';
 
 const pollMs = 200;
+/** An app may take any time to start, or hang. */
+const startMsMax = 60_000;
+
+/** Null: no cluster serves. `unknown`: it does not answer. */
+export type ClusterStatus = Status | 'unknown' | null;
+
+/** Deploys with these arguments of `limpet deploy`. `unsupported`: the supervisor cannot move the link, and nothing was done. */
+export type DeployRelease = (
+  call: Invocation,
+  release: ReleaseLink,
+  words: readonly string[],
+) => Promise<'done' | 'failed' | 'unsupported'>;
 
 /** A cluster that gives one of these answers cannot take a deploy. */
 export const absentCodes: readonly unknown[] = ['LIMPET_NO_CLUSTER', 'LIMPET_UNSUPERVISED', 'LIMPET_OTHER_VERSION'];
@@ -21,15 +35,33 @@ export class PushSite {
   readonly service: Service | undefined;
   /** Undefined if the configuration or the environment names it. */
   readonly runDir: string | undefined;
+  readonly say: (line: string) => void;
+  readonly #call: Invocation;
   /** Where the commands that change the cluster print. */
   readonly #output: NodeJS.WriteStream;
+  #waitsUntilMs: number | undefined;
 
-  constructor(folder: string, runDir?: string, output: NodeJS.WriteStream = process.stdout) {
+  /** `call` is the command that works on the site. With `--json`, all progress goes to standard error. */
+  constructor(folder: string, call: Invocation, runDir?: string) {
     this.folder = folder;
     this.current = join(folder, 'current');
     this.service = readServices().find(({ name }) => realOf(stateFolderOf(name)) === folder);
     this.runDir = this.service?.runDir ?? runDir;
-    this.#output = output;
+    const asJson = call.flags.has('--json');
+    const { screen } = call;
+    const say = asJson ? screen.err : screen.out;
+    const lines = (all: readonly string[]): void => {
+      for (const line of all) say(line);
+    };
+    this.#call = { ...call, screen: { ...screen, out: say, lines } };
+    [this.say, this.#output] = [say, asJson ? process.stderr : process.stdout];
+  }
+
+  /** The command as if it had been typed in the release, with only the flags that lead it to the cluster. */
+  callIn(release: string): Invocation {
+    const flags = new Map(configFlagsOf(this.service));
+    if (this.runDir !== undefined) flags.set('--run-dir', [this.runDir]);
+    return { ...this.#call, flags, environment: this.variablesIn(release), folder: release };
   }
 
   /** The balancers serve the files through the link `current`, so moving that link is the deploy. */
@@ -68,34 +100,54 @@ export class PushSite {
     return this.limpet(release, ['check', ...given], 'pipe').status === 0;
   }
 
-  /** Whether systemd is stopping or starting the service, and no start has failed. */
-  #isRestarting(): boolean {
-    if (this.service === undefined) return false;
-    const { output } = tryProgram([
-      'systemctl',
-      'show',
-      '-p',
-      'ActiveState,Job,Result',
-      `${this.service.name}.service`,
-    ]);
-    return /^(?:Job=\d|ActiveState=(?:de)?activating)/m.test(output) && /^Result=(?:success|signal)$/m.test(output);
+  /** What systemd is doing with the service. It goes on starting one that is `failing`. */
+  #readState(): 'steady' | 'failing' | 'starting' | 'restarting' {
+    if (this.service === undefined) return 'steady';
+    const unit = `${this.service.name}.service`;
+    const { output } = tryProgram(['systemctl', 'show', '-p', 'ActiveState,SubState,Job,Result', unit]);
+    if (!/^(?:Job=\d|ActiveState=(?:de)?activating)/m.test(output)) return 'steady';
+    if (!/^Result=(?:success|signal)$/m.test(output)) return 'failing';
+    return /^SubState=start$/m.test(output) ? 'starting' : 'restarting';
+  }
+
+  /** Resolves with whether the service is in order. If it is not, waiting is useless, because this push may be its repair. */
+  async #waitForRestart(): Promise<boolean> {
+    for (let isFirst = true; ; isFirst = false) {
+      const state = this.#readState();
+      if (state === 'steady' || state === 'failing') return state === 'steady';
+      this.#waitsUntilMs ??= performance.now() + startMsMax;
+      if (state === 'starting' && performance.now() > this.#waitsUntilMs) return false;
+      if (isFirst) this.say(`Waiting for systemd, which is stopping or starting ${this.service?.name}.`);
+      await sleep(pollMs);
+    }
   }
 
   /** Waits for the end of a restart, and asks with the Limpet of `release`. Null if no cluster serves that could take that release. */
-  async askStatus(release = this.current): Promise<Status | 'unknown' | null> {
+  async askStatus(release = this.current): Promise<ClusterStatus> {
     for (;;) {
-      while (this.#isRestarting()) await sleep(pollMs);
+      const isInOrder = await this.#waitForRestart();
       const lines = String(this.limpet(release, ['status', '--json'], 'pipe').stdout ?? '').split('\n');
-      if (this.#isRestarting()) continue;
+      if (isInOrder && this.#readState() !== 'steady') continue;
       // A configuration file may print lines of its own.
       const answer = JSON.parse(lines.findLast((line) => line.startsWith('{"')) ?? '{}');
       if (absentCodes.includes(answer.error?.code) || (answer.view === null && !this.hasOnlyFiles)) return null;
-      return answer.view === undefined ? 'unknown' : answer;
+      if (answer.view !== undefined) return answer;
+      return isInOrder ? 'unknown' : null;
+    }
+  }
+
+  /** The status when no deploy is under way. Prints `notice` if it has to wait for one. */
+  async waitForDeploy(release: string, notice?: string): Promise<ClusterStatus> {
+    for (let isFirst = true; ; isFirst = false) {
+      const status = await this.askStatus(release);
+      if (status === null || status === 'unknown' || status.rollout === null) return status;
+      if (isFirst && notice !== undefined) this.say(notice);
+      await sleep(pollMs);
     }
   }
 
   /** The release of the cluster's main version. */
-  releaseOf(status: Status | 'unknown' | null): string | null {
+  releaseOf(status: ClusterStatus): string | null {
     if (status === null || status === 'unknown') return null;
     if (this.hasOnlyFiles) return realOf(this.current);
     const file = status.appFile;
@@ -103,40 +155,58 @@ export class PushSite {
     return name === '..' ? null : join(this.folder, 'releases', name);
   }
 
-  /** Points the link to the release, and runs a command of Limpet there. The verdict is what the cluster serves afterwards, because it may be restarted. */
+  /**
+   * Makes the release the current one. With a running app, the supervisor moves the link when the deploy has succeeded. The verdict is
+   * what the cluster serves afterwards, because it may be restarted.
+   */
   async switchTo(
     release: string,
     commandFor: (status: Status | 'unknown') => readonly string[],
-    say: (line: string) => void,
+    deploy: DeployRelease,
   ): Promise<'serves' | 'installed' | 'rejected' | 'unknown'> {
-    const before = await this.askStatus(release);
-    this.point('current', release);
+    const [linked, before] = [realOf(this.current), await this.askStatus(release)];
     if (before === null) {
-      say(
+      this.point('current', release);
+      this.say(
         'No cluster can run this release now. It is installed, and will be served from the next start: restart the service.',
       );
       return 'installed';
     }
     if (this.hasOnlyFiles) {
-      // The release's configuration file may name other folders, and other files to withhold.
-      if (this.limpet(this.current, ['reload']).status !== 0) return 'rejected';
-      say(`The site now serves the files of ${basename(release)}.`);
+      this.point('current', release);
+      this.reloadFiles();
       return 'serves';
     }
-    if (this.limpet(this.current, commandFor(before)).status === 0) return 'serves';
-    for (;;) {
-      const status = await this.askStatus();
-      if (status === null || status === 'unknown') return 'unknown';
-      if (status.rollout !== null && isInUse(release)) await sleep(pollMs);
-      else if (this.releaseOf(status) !== release) return 'rejected';
-      else {
-        say('The deploy was interrupted, but the cluster now serves the new release.');
-        return 'serves';
+    const [command = '', ...words] = commandFor(before);
+    let result =
+      command === 'deploy' ? await deploy(this.callIn(release), { link: this.current, folder: release }, words) : null;
+    // The supervisor of another Limpet knows a release only through the link.
+    const isMovedFirst = result === 'unsupported';
+    if (isMovedFirst) this.point('current', release);
+    if (isMovedFirst || result === null)
+      result = this.limpet(isMovedFirst ? this.current : release, [command, ...words]).status === 0 ? 'done' : 'failed';
+    if (result === 'failed') {
+      const after = await this.waitForDeploy(linked ?? release);
+      const isCommitted = !isMovedFirst && linked !== release && realOf(this.current) === release;
+      if (!isCommitted && this.releaseOf(after) !== release) {
+        if (isMovedFirst && linked !== null) this.point('current', linked);
+        return after === null || after === 'unknown' ? 'unknown' : 'rejected';
       }
+      this.say(`The deploy was interrupted, but ${basename(release)} is now the current release.`);
     }
+    this.point('current', release);
+    return 'serves';
+  }
+
+  /** For a site of files whose link has moved. The release's configuration file may name other folders, and other files to withhold. */
+  reloadFiles(): void {
+    const isReloaded = this.limpet(this.current, ['reload']).status === 0;
+    this.say(`The site now serves the files of ${basename(realOf(this.current) ?? '')}.`);
+    if (!isReloaded) this.say('warning: the site keeps its former settings until limpet reload succeeds.');
   }
 
   point(name: 'current' | 'previous', release: string): void {
-    pointLink(join(this.folder, name), release);
+    const link = join(this.folder, name);
+    if (realOf(link) !== release) pointLink(link, release);
   }
 }

@@ -19,6 +19,8 @@ export interface AppVersion {
   readonly isErrorsDefault?: true;
   /** The release folder that its nodes run, wherever the link points now. Absent if its program was not named through a link. */
   readonly folder?: string;
+  /** A push deploys it. The link still points to another release, and the supervisor moves it when the deploy has succeeded. */
+  readonly awaitsLink?: true;
   /** Present once a deploy has replaced the version but keeps it for open pages. Without nodes, it is ending. */
   readonly kept?: KeptState;
 }

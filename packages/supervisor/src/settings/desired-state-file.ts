@@ -129,6 +129,7 @@ function readVersion(value: unknown): AppVersion | null {
     errorsMax,
     isErrorsDefault,
     folder,
+    awaitsLink,
     kept,
   } = Object(value) as {
     readonly [key in keyof StoredVersion]?: unknown;
@@ -146,6 +147,7 @@ function readVersion(value: unknown): AppVersion | null {
     errorsMax: bound,
     ...(isErrorsDefault === true && { isErrorsDefault }),
     ...(typeof folder === 'string' && { folder }),
+    ...(awaitsLink === true && { awaitsLink }),
     ...readKept(kept),
   };
 }

@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type AppOptions, type Config, type ReleaseLink, readEnvFile } from '@limpet/config';
-import { attempt } from '@limpet/core';
+import { attempt, messageOf } from '@limpet/core';
 import { type AppProgram, type AppVersion, type DesiredState, initialDesiredState } from '../base/desired-state.ts';
 import { badCommand } from '../base/events.ts';
 
@@ -29,6 +29,18 @@ const targetOf = (release: ReleaseLink | undefined): string | null =>
 
 /** Whether a link points to the program's release now. A push tests its release before it moves the link. */
 export const isLinked = ({ release }: AppProgram): boolean => targetOf(release) === release?.folder;
+
+/** Replaces the link at once, so that no start finds it missing. */
+export function moveLink({ link, folder }: ReleaseLink, warn: (why: string) => void): void {
+  const draft = `${link}.new-by-limpet`;
+  try {
+    rmSync(draft, { force: true });
+    symlinkSync(folder, draft);
+    renameSync(draft, link);
+  } catch (error) {
+    warn(`${link} cannot be pointed to ${folder}, so the next start will not serve that release: ${messageOf(error)}`);
+  }
+}
 
 /** One of Limpet's own files. If it was deleted with its release, the copy in the present release takes its place. */
 export const ownFile = (url: URL, app: AppOptions | null): URL =>
@@ -89,21 +101,24 @@ export function digestOf(app: AppOptions, version: AppVersion): string {
 export function resolveLink(app: AppOptions, version: AppVersion): string | undefined {
   const release = releaseOf(app, version);
   if (release === undefined) return undefined;
-  const folder = targetOf(release);
+  const folder = version.awaitsLink ? release.folder : targetOf(release);
   if (folder === null) throw badCommand(`${release.link} points to no folder: point it to a release`);
   const file = fileOf(app, { ...version, folder });
   if (!existsSync(file)) throw badCommand(`${release.link} points to ${folder}, but there is no ${file}`);
   return folder;
 }
 
-/** The version's program for another deploy, in the release that its link points to now. Throws LIMPET_BAD_COMMAND if its file is missing. */
+/**
+ * The version's program for another deploy, in the named release, or else in the one that its link points to now. Throws
+ * LIMPET_BAD_COMMAND if its file is missing.
+ */
 export function repeatProgram(
   app: AppOptions,
   version: AppVersion,
-  { cwd, envFiles = [] }: Pick<AppProgram, 'cwd' | 'envFiles'>,
+  { cwd, envFiles = [], release: named }: Pick<AppProgram, 'cwd' | 'envFiles' | 'release'>,
 ): AppProgram {
   const release = releaseOf(app, version);
-  const folder = resolveLink(app, version) ?? null;
+  const folder = named?.folder ?? resolveLink(app, version) ?? null;
   const { program } = version;
   const own = (text: string): string => inFolder(text, release, folder);
   const file = own(program?.file ?? app.file);
@@ -131,9 +146,14 @@ function chooseFolder(app: AppOptions, version: AppVersion, withdrawn: string | 
 
 /** A deploy of one node makes its version the main one before that has started, and a rollback only after the failed one has ended. */
 function findLastServed({ versions, rollout }: DesiredState): AppVersion {
-  if (rollout?.kind !== 'stop-first') return versions[0];
-  const name = rollout.isRollback || rollout.stage === 'watch' ? rollout.to : rollout.from;
-  return versions.find((version) => version.name === name) ?? versions[0];
+  const named = (name: string): AppVersion => versions.find((version) => version.name === name) ?? versions[0];
+  if (rollout === null) return versions[0];
+  const [from, to] = [named(rollout.from), named(rollout.to)];
+  // Of a push, only the link says whether it has succeeded.
+  if (to.awaitsLink) return to.program !== null && isLinked(to.program) ? to : from;
+  if (from.awaitsLink) return to;
+  if (rollout.kind !== 'stop-first') return versions[0];
+  return rollout.isRollback || rollout.stage === 'watch' ? to : from;
 }
 
 /** The desired state of a start, and what the operator should know about it. `before`: of the last cluster in this run directory. */
