@@ -25,6 +25,8 @@ export interface Service {
   readonly build?: string;
   /** The values of `--build-env`. */
   readonly buildEnv?: readonly string[];
+  /** Whether a push leaves the submodules empty. */
+  readonly skipsSubmodules?: boolean;
   /** The line that migrates the database at each push. Only the hook runs it, as the service's user. */
   readonly migration?: string;
   /** Null if the admin port is not fixed. */

@@ -151,6 +151,7 @@ export function formatHook(plan: ServicePlan): string {
   const flags = test === undefined ? [] : [`--test=${test.command}`, `--test-timeout=${test.timeoutMs}ms`];
   if (build !== undefined) flags.push(`--build=${build}`);
   flags.push(...buildEnv.map((name) => `--build-env=${name}`));
+  if (plan.skipsSubmodules) flags.push('--no-submodules');
   if (migration !== undefined) flags.push(`--migrate=${migration}`);
   const receive = formatCommand([node, '--', hookCommand, 'receive', ...flags, ...deployArguments(plan)]);
   return readFileSync(packageFiles.hook, 'utf8').replace(

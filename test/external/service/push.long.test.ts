@@ -293,9 +293,11 @@ describe('an app in a clone on another file system than /var', () => {
     expect(await killed).not.toContain('serves all users');
     await host.run(`test -S ${state}/repo.git/limpet-push.sock`);
     const submodule = `git init -q theme\n${git} -C theme commit -q --allow-empty -m a`;
-    const output = await app.push(`${submodule}\necho 'version https://git-lfs.github.com/spec/v1' >film.mp4`);
+    expect(await app.push(submodule)).toMatch(/theme has no URL.*install --name wiki --no-submodules/s);
+    await app.run('npx limpet service install --no-submodules');
+    const output = await app.push("echo 'version https://git-lfs.github.com/spec/v1' >film.mp4");
     expect(output).toMatch(
-      /submodules are empty.*: theme\..*Git LFS pointers for these files: film\.mp4\..*serves all users/s,
+      /submodules stay empty: theme\..*Git LFS pointers for these files: film\.mp4\..*serves all users/s,
     );
   });
 

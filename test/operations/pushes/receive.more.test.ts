@@ -13,13 +13,26 @@ describe('a push', () => {
     const { at, sh, push, useDefaultBuild } = await makeSite({ 'film.mp4': pointer });
     useDefaultBuild();
     await sh(`git update-index --add --cacheinfo 160000,${'1'.repeat(40)},public/theme`);
+    expect(await push()).toMatch(/public\/theme has no URL.*add --no-submodules to/s);
+    useDefaultBuild('--no-submodules');
     write(at('registry-is-down'), '');
     expect(await push()).toContain('the build has failed');
     rmSync(at('registry-is-down'));
     const output = await sh('git push production main');
     expect(output).toContain(installed);
-    expect(output).toMatch(/submodules are empty.*: public\/theme\./);
+    expect(output).toMatch(/submodules stay empty: public\/theme\./);
     expect(output).toMatch(/Git LFS.*: film\.mp4\./);
+  });
+
+  test('has the files of its submodules', async () => {
+    const { at, sh, push } = await makeSite();
+    write(at('theme/page.html'), 'page');
+    await sh(
+      `cd ${at('theme')} && git init -q && git add -A && git -c user.name=a -c user.email=a@localhost commit -qm a`,
+    );
+    await sh(`git -c protocol.file.allow=always submodule add -q ${at('theme')} themes/plain`);
+    expect(await push()).toContain(installed);
+    expect(readFileSync(at('current/themes/plain/page.html'), 'utf8')).toBe('page');
   });
 
   test('stops for a database in a release that was rolled back, until the printed command leaves it', async () => {

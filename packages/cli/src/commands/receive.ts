@@ -38,6 +38,7 @@ export const receive: Command = {
       "Passes one more of the app's variables to the install and the build; may be repeated. With all, the build gets every variable.",
       'values',
     ),
+    flag('--no-submodules', 'Leaves submodules empty, instead of fetching them from the URLs in .gitmodules.'),
     flag(
       '--migrate <command>',
       'Runs this migration command in the new release, as limpet run does, before the test and the deploy. git push -o no-migrate skips it.',

@@ -74,6 +74,7 @@ export const service: Command = {
       'With --git: passes this variable to the build. The step that installs dependencies gets it too, and the flag may be repeated. With all, the build gets every variable of the app. By default, it gets NODE_ENV, the variables of tools, and public ones such as VITE_*.',
       'values',
     ),
+    rare(flag('--no-submodules', 'With --git: leaves submodules empty, instead of fetching them at each push.')),
     flag(
       '--test <command>',
       'With --git: the test that each push has to pass. It runs as with limpet deploy --test, but in the new release and as the user of the service.',

@@ -12,6 +12,7 @@ const flagsOfSteps = {
   '--migrate': ['--migrate', '--no-migrate'],
   '--build': ['--build', '--no-build'],
   '--build-env': ['--build-env'],
+  '--no-submodules': ['--no-submodules'],
 } as const;
 
 export const pushStepFlags: readonly string[] = Object.values(flagsOfSteps).flat();
@@ -23,20 +24,22 @@ export function choosePushSteps(
   installed: InstalledService | undefined,
   settings: Settings,
   hasReleases: boolean,
-): Pick<Service, 'build' | 'buildEnv' | 'migration' | 'test'> {
+): Pick<Service, 'build' | 'buildEnv' | 'skipsSubmodules' | 'migration' | 'test'> {
   const test = chooseTest(call, installed, settings, hasReleases);
   const line = (flag: LineFlag, given: string | undefined, former: string | undefined): string | undefined =>
     chooseLine(call, flag, given, former, hasReleases);
   const migration = line('--migrate', readMigration(call), installed?.migration);
   const asked = readBuild(call);
   const build = line('--build', asked.line, installed?.build);
-  if (asked.buildEnv.length > 0 && !hasReleases) throw usageError('--build-env is for the pushes of --git');
+  const needless = ['--build-env', '--no-submodules'].find((flag) => !hasReleases && call.flags.has(flag));
+  if (needless !== undefined) throw usageError(`${needless} is for the pushes of --git`);
   const buildEnv = hasReleases ? [...new Set([...(installed?.buildEnv ?? []), ...asked.buildEnv])] : [];
   return {
     ...(test && { test }),
     ...(migration && { migration }),
     ...(build && { build }),
     ...(buildEnv.length > 0 && { buildEnv }),
+    ...(hasReleases && (asked.skipsSubmodules || installed?.skipsSubmodules) && { skipsSubmodules: true }),
   };
 }
 

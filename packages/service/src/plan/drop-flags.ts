@@ -69,10 +69,11 @@ function applyDrop({ call, kept }: Remainder<InstalledService>, text: string): R
     const path = value && relative(kept.folder, resolve(kept.folder, value));
     return { call, kept: { ...kept, [pathLists[flag]]: without(kept[pathLists[flag]] ?? [], path) } };
   }
-  if (flag === '--build-env') {
-    // The flag without a value shows that the command line changes the hook.
+  // A flag without a value shows that the command line changes the hook.
+  if (flag === '--build-env')
     return { ...typedAs(flag, []), kept: { ...kept, buildEnv: without(kept.buildEnv ?? []) } };
-  }
+  if (flag === '--no-submodules' && kept.skipsSubmodules)
+    return { ...typedAs(flag, []), kept: { ...kept, skipsSubmodules: false } };
   const own = ownersFlagsOf(kept)[flag];
   if (own === undefined && flag in kept.start.flags)
     throw refuse(`is not possible, because ${kept.chosenFlags?.includes(flag) ? 'the install' : '--domain'} sets it`);
@@ -105,7 +106,12 @@ const formatFlag = (flag: string, values: readonly string[]): string =>
 
 function describeFlags(service: Service): string {
   const lists = Object.entries(pathLists).flatMap(([flag, field]) => (service[field]?.length ? flag : []));
-  const flags = [...Object.keys(ownersFlagsOf(service)), ...lists, ...(service.buildEnv ? ['--build-env'] : [])];
+  const flags = [
+    ...Object.keys(ownersFlagsOf(service)),
+    ...lists,
+    ...(service.buildEnv ? ['--build-env'] : []),
+    ...(service.skipsSubmodules ? ['--no-submodules'] : []),
+  ];
   return `the service has ${flags.join(', ') || 'no flag to drop'}`;
 }
 
@@ -125,7 +131,8 @@ export function describeDropped(installed: Service, plan: Service): readonly str
   const variables = (installed.buildEnv ?? [])
     .filter((name) => !plan.buildEnv?.includes(name))
     .map((name) => `  this has removed --build-env ${name}`);
-  return [...flags, ...paths, ...variables];
+  const submodules = installed.skipsSubmodules && !plan.skipsSubmodules ? ['  this has removed --no-submodules'] : [];
+  return [...flags, ...paths, ...variables, ...submodules];
 }
 
 const describeRemains = (plan: Service, path: string): string =>

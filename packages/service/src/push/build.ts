@@ -22,6 +22,7 @@ export interface BuildOptions {
   /** The owner's command, which replaces the install and the build script. */
   readonly line: string | undefined;
   readonly buildEnv: readonly string[];
+  readonly skipsSubmodules: boolean;
 }
 
 export interface BuildRequest {
@@ -45,7 +46,7 @@ export function readBuild({ flags }: Pick<Invocation, 'flags'>): BuildOptions {
   const [line] = flags.get('--build') ?? [];
   // An empty command exits with 0, and may come from a variable that is not set.
   if (line?.trim() === '') throw usageError('--build needs a command. To build nothing, use --build true');
-  return { line, buildEnv: readBuildEnv({ flags }) };
+  return { line, buildEnv: readBuildEnv({ flags }), skipsSubmodules: Boolean(flags.get('--no-submodules')?.length) };
 }
 
 /** Builds the release, which has the files of the commit. Returns why that has failed, or null. `files` lists those files. */

@@ -6,6 +6,7 @@ import { realOf, statOf } from '../changes.ts';
 import { findDatabaseOrUploads } from '../file-kinds.ts';
 import { sharedListOf } from '../shared-files.ts';
 import { type BuildRequest, buildRelease } from './build.ts';
+import { checkOut } from './check-out.ts';
 import { formatNames, type ReleaseChange } from './data-check.ts';
 import { groupFiles } from './find-data.ts';
 import { migrate } from './migration.ts';
@@ -57,7 +58,7 @@ const pollMs = 200;
 
 /** Builds a release from the commit, and deploys it unless that would lose data. Returns whether it is now the current release. */
 export async function deployPush(push: Push): Promise<boolean> {
-  const { site, repository, commit, app, left, say } = push;
+  const { site, commit, app, left, say } = push;
   const earlier = PendingPush.find(push);
   const status = earlier?.hasReachedDeploy
     ? await site.waitForDeploy(site.current, 'An interrupted push is still being deployed. This one waits for it.')
@@ -76,7 +77,7 @@ export async function deployPush(push: Push): Promise<boolean> {
   try {
     pending.begin();
     mkdirSync(release, { recursive: true });
-    repository.extract(commit, release);
+    if (!(await checkOut(push, release))) return false;
     links = pending.openLinks(listFiles(release));
     const unpacked = { ...push, release, pending, links };
     for (const step of steps) if (!(await step(unpacked))) return false;
@@ -120,24 +121,8 @@ function linkShared({ links }: UnpackedPush): boolean {
   return true;
 }
 
-/** A push does not bring the content of submodules and of Git LFS. */
-function reportMissing({ repository, commit, say }: Push, release: string): void {
-  const { submodules, largeFiles } = repository.listReferences(commit);
-  const [empty = [], pointers = []] = [submodules, largeFiles].map((paths) =>
-    paths.filter((path) => !isLinkToShared(release, path)),
-  );
-  const remedy = 'Unless the build fetches them, commit them as ordinary files.';
-  if (empty.length > 0)
-    say(
-      `warning: these submodules are empty, because a push does not include their files: ${formatNames(empty)}. ${remedy}`,
-    );
-  if (pointers.length > 0)
-    say(`warning: a push includes only the Git LFS pointers for these files: ${formatNames(pointers)}. ${remedy}`);
-}
-
 async function build(push: UnpackedPush): Promise<boolean> {
   const { repository, commit, release } = push;
-  reportMissing(push, release);
   const failure = await buildRelease(push, release, repository.listFiles(commit));
   return failure === null || refuse(push, failure);
 }

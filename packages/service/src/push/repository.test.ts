@@ -11,7 +11,8 @@ function commitWith(attributes: string): () => readonly unknown[] {
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const script = `git init -q && mkdir views && echo a >app.js && echo b >film.mp4 && echo c >views/home.html
     echo "$1" >.gitattributes && git add -A && git -c user.name=a -c user.email=a@localhost commit -qm a
-    git config filter.big.smudge false && git config filter.big.required true`;
+    git config filter.big.smudge false && git config filter.big.required true
+    git config filter.lfs.process false && git config filter.lfs.smudge false && git config filter.lfs.required true`;
   execFileSync('sh', ['-ec', script, '-', attributes], { cwd: folder });
   const release = join(folder, 'release');
   mkdirSync(release);
@@ -29,6 +30,10 @@ test('unpacks files that are marked export-ignore too', () => {
     'views',
     'views/home.html',
   ]);
+});
+
+test('unpacks the pointers of Git LFS without its filter', () => {
+  expect(commitWith('*.mp4 filter=lfs')()).toContain('film.mp4');
 });
 
 test('refuses a commit of which git cannot give every file', () => {

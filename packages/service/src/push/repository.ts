@@ -19,7 +19,19 @@ export function dropGitVariables(): void {
     if (name.startsWith('GIT_') && !ownersVariablePattern.test(name)) delete process.env[name];
 }
 
-/** The bare repository that has received a push. */
+/** A push brings no LFS content, so the filter that git-lfs sets up for all users would fail. */
+const withoutLfs = ['process=', 'smudge=', 'required=false'].flatMap((setting) => ['-c', `filter.lfs.${setting}`]);
+
+export interface Submodule {
+  readonly path: string;
+  readonly commit: string;
+  /** Undefined if .gitmodules does not have it. */
+  readonly url: string | undefined;
+  /** With `update = none`, git does not check it out either. */
+  readonly isSkipped: boolean;
+}
+
+/** The bare repository that has received a push, or has fetched a submodule. */
 export class GitRepository {
   readonly folder: string;
   /** The commit of a push, to which no branch may point yet. */
@@ -86,14 +98,26 @@ export class GitRepository {
     return this.#list('ls-tree', '-rz', '--name-only', commit);
   }
 
-  /** The paths at which the commit has only a reference to what another server keeps. */
-  listReferences(commit: string): { readonly submodules: readonly string[]; readonly largeFiles: readonly string[] } {
-    const entries = this.#list('ls-tree', '-rz', commit).filter((entry) => entry.startsWith('160000 '));
-    const pointers = this.#list('grep', '-lzI', '^version https://git-lfs.github.com/spec/v1$', commit);
-    return {
-      submodules: entries.map((entry) => entry.slice(entry.indexOf('\t') + 1)),
-      largeFiles: pointers.map((name) => name.slice(commit.length + 1)),
-    };
+  listSubmodules(commit: string): readonly Submodule[] {
+    const entries = this.#list('ls-tree', '-rz', commit).flatMap((entry) => {
+      const [, hash, path] = /^160000 commit (\w+)\t(.*)/s.exec(entry) ?? [];
+      return hash === undefined || path === undefined ? [] : { path, commit: hash };
+    });
+    if (entries.length === 0) return [];
+    const lines = this.#list('config', '-z', '--no-includes', `--blob=${commit}:.gitmodules`, '--list');
+    const settings = new Map(lines.map((line) => line.split(/\n(.*)/s, 2) as [string, string]));
+    return entries.map((entry) => {
+      const [key = ''] =
+        [...settings].find(([one, path]) => /^submodule\..*\.path$/.test(one) && path === entry.path) ?? [];
+      const read = (name: string): string | undefined => settings.get(key.replace(/path$/, name));
+      return { ...entry, url: read('url'), isSkipped: read('update') === 'none' };
+    });
+  }
+
+  /** The files of which the commit has only a pointer to what a server of Git LFS keeps. */
+  listLfsPointers(commit: string): readonly string[] {
+    const names = this.#list('grep', '-lzI', '^version https://git-lfs.github.com/spec/v1$', commit);
+    return names.map((name) => name.slice(commit.length + 1));
   }
 
   /** The files at or below `path` that any commit has had. */
@@ -130,7 +154,7 @@ export class GitRepository {
       appendFileSync(attributes, keepAll);
     try {
       // No pipe, because a failure of git must count too.
-      runStep('git', `--git-dir=${this.folder}`, 'archive', `--output=${archive}`, commit);
+      runStep('git', `--git-dir=${this.folder}`, ...withoutLfs, 'archive', `--output=${archive}`, commit);
       runStep('tar', '-x', '-f', archive, '-C', folder);
     } finally {
       rmSync(archive, { force: true });
