@@ -44,7 +44,7 @@ const groups = {
   storage: [...restOf(sessionLogOptions), 'storeFailureMode', 'connectRedis', 'allMachines'],
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'redirectFrom', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol', 'behindFront'],
-  files: ['static', 'spa', 'immutable'],
+  files: ['static', 'spa', 'immutable', 'publish'],
   load: ['balancers', 'rebalance', 'compress', 'lane'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],
   clientLimits: restOf(clientLimitOptions),

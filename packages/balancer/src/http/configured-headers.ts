@@ -42,7 +42,8 @@ export class HeaderEdits {
   }
 }
 
-const isAboutCaching = (name: string): boolean => name === 'cache-control' || name === 'expires' || isCdnHeader(name);
+export const isAboutCaching = (name: string): boolean =>
+  name === 'cache-control' || name === 'expires' || isCdnHeader(name);
 
 /** These say what Limpet's own page or file is. With another type, an uploaded picture could run as a page. */
 const describesBody = (name: string): boolean =>
@@ -123,6 +124,13 @@ export class ResponseHeaders {
 
   constructor(headers: ConfiguredHeaders) {
     this.#entries = Object.entries(headers);
+  }
+
+  /** These headers, with others in place of those of the same name. */
+  overriddenBy(others: ConfiguredHeaders): ResponseHeaders {
+    const names = new Set(Object.keys(others).map(canonical));
+    const kept = this.#entries.filter(([name]) => !names.has(canonical(name)));
+    return new ResponseHeaders({ ...Object.fromEntries(kept), ...others });
   }
 
   /** The response to a request with Authorization is private by default (RFC 9111 §3.5). */

@@ -1,7 +1,7 @@
-import { placementRingOf, servingVersionSlot } from '@limpet/core';
+import { type ConfiguredHeaders, placementRingOf, servingVersionSlot } from '@limpet/core';
 import { AssetDownstream } from '../compression/asset-downstream.ts';
 import { dependsOnCoding, withVary } from '../compression/negotiation.ts';
-import { usesTls } from '../http/configured-headers.ts';
+import { ResponseHeaders, usesTls } from '../http/configured-headers.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import type { Pools } from '../pools/pools.ts';
@@ -18,6 +18,12 @@ import { VersionRoute } from './version-route.ts';
 const forOneYear = 'max-age=31536000, immutable';
 /** A browser guesses the type of a response that has none. */
 const scriptableType = /html|xml|xsl|multipart|unknown|^[^/]*$|\*/i;
+
+/** The last segment has no extension, and no segment is hidden, as `.git` and `.well-known` are. */
+const routePath = /^(?!.*\/\.).*\/[^/.]*$/s;
+
+/** `--response-header` together with the headers of a file. A reload makes a new site, and so new files. */
+const mergedHeaders = new WeakMap<ConfiguredHeaders, ResponseHeaders>();
 
 type FileContext = MoveContext & { readonly pools: Pools };
 
@@ -54,8 +60,12 @@ export class FileRoute {
   /** A script that a deploy has removed must get 404, and not the page. */
   get isSpaRoute(): boolean {
     const { settings, head } = this.#request;
-    if (!settings.spa || this.#path === null || !head.accept.includes('text/html')) return false;
-    return this.#spaPages.some((page) => this.#site.mayHave(page));
+    const path = this.#path;
+    if (!settings.spa || path === null) return false;
+    const { accept } = head;
+    // curl and `fetch` accept anything, and must still get the 404 of an API.
+    const isRoute = (accept === '' || accept.includes('*/*')) && (this.#isAlone ? routePath.test(path) : path === '/');
+    return (isRoute || accept.includes('text/html')) && this.#spaPages.some((page) => this.#site.mayHave(page));
   }
 
   async serve(): Promise<FinalResult | null> {
@@ -72,7 +82,7 @@ export class FileRoute {
       head.fields = HeaderLines.ofList([...head.lines, 'Content-Security-Policy', 'sandbox']);
   }
 
-  /** Sends the `index.html` of the longest prefix that has one. */
+  /** Sends the `200.html` or `index.html` of the longest prefix that has one. */
   async serveSpa(): Promise<FinalResult | null> {
     for (const page of this.#spaPages) {
       const result = await this.#send(page, 200);
@@ -83,7 +93,13 @@ export class FileRoute {
 
   get #spaPages(): readonly string[] {
     const folder = `${this.#path}/`;
-    return this.#site.prefixes.filter((one) => isBelowPrefix(folder, one)).map((one) => `${one}/index.html`);
+    return this.#site.prefixes
+      .filter((one) => isBelowPrefix(folder, one))
+      .flatMap((one) => {
+        const pages = [`${one}/200.html`, `${one}/index.html`];
+        // Beside `200.html`, `index.html` is the prerendered home page.
+        return this.#path === `${one}/` ? pages.toReversed() : pages;
+      });
   }
 
   /** Elsewhere only exact names count, because an app's index.html is often a template. */
@@ -114,10 +130,12 @@ export class FileRoute {
     return served.length > 0 && isPoolFile(served, this.#request.head.host, name);
   }
 
-  #addHeaders(head: ResponseHead): void {
+  #addHeaders(head: ResponseHead, ofFile: ConfiguredHeaders | null = null): void {
     const { settings, head: asked } = this.#request;
-    if (settings.responseHeaders !== null)
-      head.fields = HeaderLines.ofList(settings.responseHeaders.ofOwn(head.status, head.lines, usesTls(asked)));
+    const ofSite = settings.responseHeaders;
+    const merge = (own: ConfiguredHeaders): ResponseHeaders => ofSite?.overriddenBy(own) ?? new ResponseHeaders(own);
+    const headers = ofFile === null ? ofSite : mergedHeaders.getOrInsertComputed(ofFile, merge);
+    if (headers !== null) head.fields = HeaderLines.ofList(headers.ofOwn(head.status, head.lines, usesTls(asked)));
   }
 
   /** `isOwn`: the file is that of the URL, and does not stand in for a missing one. */
@@ -139,8 +157,10 @@ export class FileRoute {
       if (found === null) return null;
       if (found === 'changed') continue;
       using _reader = found.reader;
-      const { head, span } = planResponse(request.head, found.file, status, caching);
-      this.#addHeaders(head);
+      const missingPath = isOwn ? null : (this.#path ?? '/');
+      const headers = this.#site.headersOf(found.file, request.head.host, missingPath, this.#context.log);
+      const { head, span } = planResponse(request.head, found.file, headers, status, caching);
+      this.#addHeaders(head, headers.configured);
       if (
         head.status === 304 &&
         request.down instanceof AssetDownstream &&

@@ -41,7 +41,8 @@ export function locate({ plan, prefix, folder, rest }: FileName): FilePlace {
     .sort((one, other) => other.length - one.length);
   const isBelow = (named: string): boolean =>
     [folder + rest, place].some((one) => isInside(one, named)) || isInside(realPath, realOf(named));
-  const names = [prefix + rest, realPath.slice(root?.lastIndexOf('/'))];
+  // Without an app, a folder named `uploads` is a chapter of a manual.
+  const names = plan.isAlone ? [`${prefix}/`] : [prefix + rest, realPath.slice(root?.lastIndexOf('/'))];
   return {
     realPath,
     ownRoot,

@@ -4,6 +4,7 @@ import { withoutSpace } from '../http/fields.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { ResponseHead } from '../http/response-head.ts';
+import type { FileHeaders } from './file-headers.ts';
 import type { FoundFile, SiteFile } from './static-site.ts';
 
 const require = createRequire(import.meta.url);
@@ -30,7 +31,8 @@ const noBody = ['Cache-Control', 'no-cache', 'Content-Length', '0'];
 /** Applies the request's conditions and its range (RFC 9110 §13.2.2). An error page has neither. */
 export function planResponse(
   { method, lines: asked }: Pick<RequestHead, 'method' | 'lines'>,
-  { tag, key, size, lines: own }: SiteFile,
+  { key, size }: SiteFile,
+  { tag, lines: own }: FileHeaders,
   status: 200 | 404,
   caching: string,
 ): FileResponse {

@@ -80,6 +80,11 @@ describe('a site of files alone', () => {
     expect(await site.show('/users/ann.lee', asPage)).toBe('200 home');
     expect(await site.show('/docs/users/ann', asPage)).toBe('200 docs');
     expect(await site.show('/assets/gone.js', ['Accept: */*'])).toBe('404 lost');
+    for (const lines of [[], ['Accept: */*']]) expect(await site.show('/orders/7', lines)).toBe('200 home');
+    for (const path of ['/.git/HEAD', '/.well-known/webfinger']) expect(await site.show(path)).toBe('404 lost');
+    expect(await site.show('/orders/7', ['Accept: application/json'])).toBe('404 lost');
+    site.put({ 'public/200.html': 'shell' });
+    expect([await site.show('/orders/7'), await site.show('/')]).toEqual(['200 shell', '200 home']);
   });
 
   test('follows a symlink to a release at once', async () => {
@@ -93,7 +98,7 @@ describe('a site of files alone', () => {
 
 describe('beside an app', () => {
   const app: WorkerHandler = ({ url, method }, response) => {
-    response.statusCode = url?.startsWith('/gone') ? 404 : 200;
+    response.statusCode = url?.includes('gone') ? 404 : 200;
     response.end(`app ${method}`);
   };
 
@@ -135,6 +140,10 @@ describe('beside an app', () => {
     expect(await site.show('/gone/route', asPage)).toBe('200 home');
     expect(await site.show('/login', asPage)).toBe('200 app GET');
     expect(await site.show('/gone/api', ['Accept: application/json'])).toBe('404 app GET');
+    site.put({ 'public/200.html': 'shell' });
+    expect(await site.show('/gone/api', ['Accept: */*'])).toBe('404 app GET');
+    expect(await site.show('/?gone', ['Accept: */*'])).toBe('200 home');
+    expect(await site.show('/gone/route', asPage)).toBe('200 shell');
   });
 });
 

@@ -1,27 +1,27 @@
 // Finds the file for a path. As in nginx, the lookups block, because the thread pool would cost more than they do.
 import { randomUUID } from 'node:crypto';
 import { type Stats, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { extname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { crc32 } from 'node:zlib';
 import type { StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { type Logger, warnRateLimited } from '../log/log.ts';
-import { type FileName, isInside, locate, realOf } from './file-place.ts';
-import { FileReader, type FileState, isMissing, isSameFile } from './file-reader.ts';
+import { hostNameOf } from '../rules/choose-pool.ts';
+import { checkFile, typeOf } from './check-file.ts';
+import { describeHeaders, type FileFacts, type FileHeaders } from './file-headers.ts';
+import { type FileName, type FilePlace, isInside, locate, realOf } from './file-place.ts';
+import { FileReader, type FileState, isForbidden, isMissing, isSameFile } from './file-reader.ts';
+import type { ParsedRules } from './header-rules.ts';
+import { HeadersFile } from './headers-file.ts';
 import { isBelowPrefix, listLenientNames } from './url-paths.ts';
-import { explainPrivateContent, explainPrivateName } from './withheld-files.ts';
 
 /** A file that may be served. */
-export interface SiteFile {
+export interface SiteFile extends FileFacts {
   readonly state: FileState;
-  readonly size: number;
   /** Equal keys prove equal bytes. Null if the file is so new that the next write could leave the same times. */
   readonly key: string | null;
-  readonly tag: string;
-  /** The header lines that say how a browser may use it. */
-  readonly lines: readonly string[];
+  readonly headersFile: HeadersFile;
+  /** The headers of its last response. */
+  last: { readonly parsed: ParsedRules; readonly host: string; readonly headers: FileHeaders } | null;
   /** When its path was last resolved, in the time of `performance.now()`. */
   resolvedAtMs: number;
 }
@@ -39,22 +39,16 @@ interface Candidate extends FileName {
 }
 
 const knownFilesMax = 4_096;
+/** Each release has one for each folder. */
+const headersFilesMax = 64;
 /** A folder can be moved, and replaced with a symlink, without any change to its files. */
 const resolveEveryMs = 1_000;
 /** The clock of a file system ticks at least this often. Two writes within one tick leave the same times. */
 const tickMs = 20;
-/** A private key is looked for in so many bytes at the start of a file. */
-const sniffedBytes = 16 * 1024;
 const logRate = { most: 10, everyMs: 600_000 };
-
-const leavesFolders =
-  'a symlink leads out of the folders of --static. To serve its target, add --static /<prefix>=<target>';
-const unreadable = "Limpet's user may not read it";
-
-/** These types cannot run scripts, and some browsers do not show them in a sandbox. */
-const harmlessType = /^(?:(?:image|audio|video)\/(?![^;]*xml)|application\/pdf$)/;
-
-const require = createRequire(import.meta.url);
+const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
+const sandboxesPage =
+  '--static has sandboxed a page as an upload, so its scripts do not run. If the page is your own, move it out of the folders that are named uploads, shared or writable';
 
 /** The folders of `--static`, in each running version of the app. Every `path` comes from `decodePath`. */
 export class StaticSite {
@@ -66,8 +60,7 @@ export class StaticSite {
   /** The paths at which an app may have mounted the same folders. */
   readonly #mounts: readonly string[];
   readonly #known = new Map<string, SiteFile>();
-  /** The table of types is large, so only a site with files loads it. */
-  readonly #types: { contentType(extension: string): string | false } = require('mime-types');
+  readonly #headersFiles = new Map<string, HeadersFile>();
 
   /** `plans`: by version slot. */
   constructor(plans: Readonly<Record<string, StaticPlan>>) {
@@ -105,18 +98,58 @@ export class StaticSite {
         const name = `${versionSlot} ${path}\0${place}`;
         const known = this.#recall(name, place, candidate.stats);
         if (known !== null) return { file: known, reader: new FileReader(known.state) };
-        const found = await this.#check(path, candidate);
-        if (found === 'changed') return found;
-        if ('why' in found) {
-          const { why } = found;
-          warnRateLimited(log, `withheld ${why}`, { file: place }, `--static withheld a file: ${why}`, logRate);
-          continue;
+        if (candidate.stats !== null && isNew(candidate.stats)) await sleep(tickMs + 1);
+        const verdict = await checkFile(candidate);
+        if (verdict.kind === 'changed') return 'changed';
+        if (verdict.kind === 'public') {
+          const file = this.#describe(versionSlot, candidate, verdict.place, verdict.reader.file, log);
+          if (file.key !== null) this.#known.set(name, file);
+          return { file, reader: verdict.reader };
         }
-        if (this.#known.size >= knownFilesMax) this.#known.clear();
-        if (found.file.key !== null) this.#known.set(name, found.file);
-        return found;
+        const text = `--static withheld a file: ${verdict.why}`;
+        const remedy = verdict.by === 'guess' ? '. To serve it, pass its path to --publish' : '';
+        warnRateLimited(log, text, { file: place }, text + remedy, logRate);
       }
     return null;
+  }
+
+  /** `missingPath`: the requested path, if the file stands in for a missing one. */
+  headersOf(file: SiteFile, host: string, missingPath: string | null, log: Logger): FileHeaders {
+    const { headersFile, last } = file;
+    // So the rules are read whenever a file is new, and otherwise once a second.
+    if (headersFile.checkedAtMs <= file.resolvedAtMs && headersFile.update())
+      for (const problem of headersFile.parsed.problems.slice(0, 1))
+        warnRateLimited(
+          log,
+          '_headers',
+          { file: headersFile.path },
+          `--static skips a part of _headers: ${problem}`,
+          logRate,
+        );
+    const { parsed } = headersFile;
+    const isPlain = parsed.rules.length === 0;
+    if (!isPlain && missingPath !== null) return describeHeaders(file, parsed.rules, hostNameOf(host), missingPath);
+    if (last?.parsed === parsed && (isPlain || last.host === host)) return last.headers;
+    file.last = { parsed, host, headers: describeHeaders(file, parsed.rules, hostNameOf(host), null) };
+    return file.last.headers;
+  }
+
+  #describe(versionSlot: number, name: FileName, place: FilePlace, state: FileState, log: Logger): SiteFile {
+    if (this.#known.size >= knownFilesMax) this.#known.clear();
+    if (this.#headersFiles.size >= headersFilesMax) this.#headersFiles.clear();
+    const { prefix, rest, plan } = name;
+    const { ownRoot, isUpload, realPath } = place;
+    const { dev, ino, ctimeMs, size } = state.stats;
+    const key = isNew(state.stats) ? null : `${dev} ${ino} ${ctimeMs} ${size}`;
+    const type = typeOf(rest);
+    if (isUpload && !plan.isAlone && type.startsWith('text/html'))
+      warnRateLimited(log, sandboxesPage, { file: realPath }, sandboxesPage, once);
+    const headersFile = this.#headersFiles.getOrInsertComputed(
+      `${versionSlot} ${prefix}\0${ownRoot}`,
+      () => new HeadersFile(name, ownRoot),
+    );
+    const facts = { path: prefix + rest, prefix, type, size, identity: key ?? randomUUID(), isUpload };
+    return { ...facts, state, key, headersFile, last: null, resolvedAtMs: performance.now() };
   }
 
   #listCandidates(path: string, versionSlot: number): readonly Candidate[] {
@@ -146,38 +179,6 @@ export class StaticSite {
     file.resolvedAtMs = nowMs;
     return file;
   }
-
-  /** The file stays open from its check to its response, so a rename cannot take it away. */
-  async #check(path: string, candidate: Candidate): Promise<FoundFile | { readonly why: string } | 'changed'> {
-    if (candidate.stats === null) return { why: unreadable };
-    const byName = explainPrivateName(candidate.rest);
-    if (byName !== null) return { why: byName };
-    if (isNew(candidate.stats)) await sleep(tickMs + 1);
-    try {
-      const { realPath, belowRoot, whyWithheld, isUpload } = locate(candidate);
-      const byPlace = belowRoot === null ? leavesFolders : (explainPrivateName(belowRoot) ?? whyWithheld);
-      if (byPlace !== undefined) return { why: byPlace };
-      using unlessServed = new DisposableStack();
-      const reader = unlessServed.use(FileReader.open(realPath));
-      if (!reader.file.stats.isFile()) return 'changed';
-      const file = describeFile(reader.file, linesOf(this.#typeOf(path), isUpload));
-      const start = await readStart(reader);
-      if (start === null) return 'changed';
-      const why = explainPrivateContent(start, this.#typeOf(path));
-      if (why !== null) return { why };
-      unlessServed.move();
-      return { file, reader };
-    } catch (error) {
-      if (isForbidden(error)) return { why: unreadable };
-      // A deploy may have deleted its release meanwhile.
-      if (isMissing(error)) return 'changed';
-      throw error;
-    }
-  }
-
-  #typeOf(path: string): string {
-    return this.#types.contentType(extname(path)) || 'application/octet-stream';
-  }
 }
 
 const listMounts = ({ folders, sandboxed }: StaticPlan): readonly string[] =>
@@ -187,29 +188,3 @@ const listMounts = ({ folders, sandboxed }: StaticPlan): readonly string[] =>
   ]);
 
 const isNew = ({ ctimeMs }: Stats): boolean => Math.abs(Date.now() - ctimeMs) < tickMs;
-
-function describeFile(state: FileState, lines: readonly string[]): SiteFile {
-  const { dev, ino, ctimeMs, size } = state.stats;
-  const key = isNew(state.stats) ? null : `${dev} ${ino} ${ctimeMs} ${size}`;
-  // A browser keeps the header lines of its copy, so a new sandbox needs a new tag.
-  const tag = `"${size.toString(36)}-${crc32(`${key ?? randomUUID()} ${lines}`).toString(36)}"`;
-  return { state, size, key, tag, lines, resolvedAtMs: performance.now() };
-}
-
-const isForbidden = (error: unknown): boolean =>
-  ['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
-
-function linesOf(type: string, isUpload: boolean): readonly string[] {
-  const lines = ['Content-Type', type, 'X-Content-Type-Options', 'nosniff'];
-  if (isUpload && !harmlessType.test(type)) return [...lines, 'Content-Security-Policy', 'sandbox'];
-  return type.startsWith('image/svg') ? [...lines, 'Content-Security-Policy', "script-src 'none'"] : lines;
-}
-
-/** Null if the file has changed. */
-async function readStart(reader: FileReader): Promise<string | null> {
-  let start: string | null = null;
-  await reader.read(0, Math.min(sniffedBytes, reader.file.stats.size), (piece) => {
-    start = piece.toString('latin1');
-  });
-  return start;
-}

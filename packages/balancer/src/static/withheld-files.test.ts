@@ -3,9 +3,11 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { rootCertificates } from 'node:tls';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { SiteFolder } from '../../testing/site-folder.ts';
+import { describeWithheld } from './survey.ts';
 import { decodePath } from './url-paths.ts';
 import { explainPrivateName } from './withheld-files.ts';
 
@@ -82,6 +84,12 @@ test('withholds private files, and logs the reason for each', async () => {
     'site.key': ['', 'key file'],
     'about.html~': ['', 'backup'],
     'limpet.config.yaml': ['', 'configuration'],
+    'limpet.config copy.yaml': ['', 'configuration'],
+    'master.key': ['0123456789abcdef0123456789abcdef\n', 'key file'],
+    'chain.pem': [`${rootCertificates.join('\n')}\n${key}`, 'key file'],
+    'text.pem': [`priv:\n 0a:1b\n${rootCertificates[0]}`, 'key file'],
+    'values.yaml': [`key: |\n${String(key).replace(/^/gm, '  ')}`, 'private key'],
+    'notes.md': [`The key:\r\n${String(key).replaceAll('\n', '\r\n')}`, 'private key'],
     'package-lock.json': ['', 'package'],
     'node_modules/a/index.js': ['', 'package'],
     'copy.bin': [readFileSync(site.at('public/data')), 'SQLite'],
@@ -98,7 +106,7 @@ test('withholds private files, and logs the reason for each', async () => {
   for (const [name, [content]] of Object.entries(files)) site.put({ [join('public', name)]: content });
   await site.serve({ withheld: [{ path: site.at('public/run'), why: 'it belongs to the run directory' }] });
   for (const [name, [, why]] of Object.entries(files)) {
-    expect(await site.show(join('/', name)), name).toBe('404 lost');
+    expect(await site.show(encodeURI(join('/', name))), name).toBe('404 lost');
     expect(site.warnings.pop(), name).toMatch(
       new RegExp(`withheld a file: .*${why}.* ${join(site.at('public'), name)}$`),
     );
@@ -112,7 +120,8 @@ test('withholds copies of private files, archives of the site and logs', () => {
   const names = [
     ...copies.map((ending) => `config.php${ending}`),
     ...['prod.env.local', 'dump.sql.tar.gz', 'dump.sql.7z', 'db.json.1', 'backup.tgz', 'site-backup-2027-01-08.zip'],
-    ...['ecosystem.config.cjs', 'limpet.config copy.yaml', 'nohup.out', 'logs/access.log.2.gz'],
+    ...['ecosystem.config.cjs', 'nohup.out', 'logs/access.log.2.gz'],
+    ...['config/database.json', 'config/database.yml', 'users-database.json', 'blog/db.json', 'docs/database.yml'],
   ];
   expect(names.filter((name) => explainPrivateName(`/${name}`) === null)).toEqual([]);
   const open = ['backup.html', 'backup-tool-1.2.tar.gz', 'logo.old.png', 'how-old', 'v1.old/a.js', 'a.log.js'];
@@ -125,12 +134,63 @@ test('serves the files that only resemble private ones', async () => {
     'assets/node_modules/icons.ttf': 'font',
     'keys.html': '<pre>-----BEGIN PRIVATE KEY-----\n…',
     'feed.json': '{}',
+    'index.xml': `<item>It begins:\n-----BEGIN OPENSSH PRIVATE KEY-----\n…</item><guid>${'0a'.repeat(20)}</guid>`,
+    'locales/en/database.json': '{}',
+    'data/posts/choosing-a-database.json': '{}',
+    'roots.pem': rootCertificates.join('\n').replaceAll('\n', '\r\n'),
+    'apt.key': '-----BEGIN PGP PUBLIC KEY BLOCK-----\nVersion: 2\n\nmQIN\n=a1b2\n-----END PGP PUBLIC KEY BLOCK-----\n',
     'sql.js': '',
     'main.db.js': '',
   };
   for (const [name, content] of Object.entries(files)) site.put({ [`.output/public/${name}`]: content });
   await site.serve({ folders: [{ prefix: '', folder: site.at('.output/public') }] });
   for (const name of Object.keys(files)) expect((await site.get(`/${name}`)).status, name).toBe(200);
+});
+
+test("--publish serves what looks private, but no upload and none of Limpet's files, and the list agrees", async () => {
+  const served = ['examples/a/b.py', 'demo.sqlite', '.config/site.json'];
+  const listed = ['.env', 'examples/.env', 'db.json', 'a\n.log'];
+  const hidden = [
+    'examples/uploads/a.py',
+    'examples/vars.txt',
+    'examples/limpet.config.json',
+    '.limpet/token',
+    '.git/config',
+  ];
+  for (const name of [...served, ...listed, ...hidden]) site.put({ [`public/${name}`]: 'SQLite format 3\0' });
+  site.put({ 'public/examples/link.txt': { link: '../db.json' }, 'public/out': { link: '..' }, 'public/_Headers': '' });
+  const plan = {
+    folders: [{ prefix: '', folder: site.at('public') }],
+    withheld: [{ path: site.at('public/examples/vars.txt'), why: 'it belongs to an env file' }],
+    sandboxed: [],
+    published: ['/examples/**', '/*.sqlite', '/.config/*', '/.limpet/*'],
+  };
+  await site.serve(plan);
+  for (const name of [...served, ...listed, ...hidden, 'examples/link.txt'])
+    expect((await site.get(encodeURI(`/${name}`))).status, name).toBe(served.includes(name) ? 200 : 404);
+  expect(await describeWithheld(plan, Number.POSITIVE_INFINITY)).toEqual([
+    '--static withholds /.env, /.git/, /examples/.env: a name in its path begins with a dot',
+    '--static withholds /a%0A.log: its name suggests a log file',
+    '--static withholds /db.json, /examples/link.txt: its name suggests a database',
+    expect.stringContaining('withholds /out/: a symlink leads out'),
+    expect.stringContaining('--publish'),
+    '--static reads no headers from /_Headers: name the file _headers',
+  ]);
+  expect(await describeWithheld(plan, 0)).toEqual([expect.stringContaining('checked only the first 0 files')]);
+});
+
+test.each([true, false])('takes a page below uploads for an upload unless the site is alone: %s', async (isAlone) => {
+  site.put({ 'public/docs/uploads/index.html': '', 'public/kept/a.html': '', 'data/a.html': '' });
+  const folders = [
+    { prefix: '/uploads', folder: site.at('data') },
+    { prefix: '', folder: site.at('public') },
+  ];
+  await site.serve({ folders, sandboxed: [site.at('public/kept')], ...(isAlone && { isAlone }) });
+  const policies = ['/docs/uploads/', '/kept/a', '/uploads/a'].map((path) =>
+    site.header(path, 'content-security-policy'),
+  );
+  expect(await Promise.all(policies)).toEqual([isAlone ? undefined : 'sandbox', 'sandbox', 'sandbox']);
+  expect(site.warnings).toEqual(isAlone ? [] : [expect.stringContaining('has sandboxed a page')]);
 });
 
 test('logs a withheld file only a few times', async () => {

@@ -19,7 +19,7 @@ import {
 import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';
 import { findStartProblems } from '../start/plan-start.ts';
-import { planStatic } from '../start/plan-static.ts';
+import { checkStatic } from '../start/plan-static.ts';
 
 export const check: Command = {
   name: 'check',
@@ -46,14 +46,17 @@ export const check: Command = {
     const notice = app === null || settings.asIs ? null : chooseInstallation(app.file, ownInstallation()).notice;
     for (const advice of adviseOnCertbotFiles(settings)) call.screen.err(advice);
     refuseProblems(await findStartProblems(resolved));
-    planStatic({ settings, app, configFile: file?.path ?? null }, call);
+    const { problems, withheld } = await checkStatic({ settings, app, configFile: file?.path ?? null }, call);
+    for (const line of [...withheld, ...problems]) call.screen.err(line);
+    // A start would only warn of these problems, so the settings are still printed.
+    const exitCode = problems.length > 0 ? 1 : 0;
     for (const note of resolved.notes) call.screen.err(note);
     const { findCertificateWarnings } = await import('@limpet/supervisor');
     for (const warning of findCertificateWarnings(tlsPairs(settings))) call.screen.err(`warning: ${warning}`);
     if (call.flags.has('--json')) {
       const found = { app: app?.file ?? null, configFile: file?.path ?? null, pools: planPools(settings) };
-      call.screen.out(JSON.stringify({ ...found, settings, origins }));
-      return 0;
+      call.screen.out(JSON.stringify({ ...found, settings, origins, problems, withheld }));
+      return exitCode;
     }
     if (app !== null) call.screen.out(`app  ${app.command ?? app.file}`);
     const service = findReleaseService(typed.folder);
@@ -61,7 +64,7 @@ export const check: Command = {
       call.screen.out(`configuration file  ${describeReleaseConfig(file?.path ?? null, service)}`);
     if (notice !== null) call.screen.out(notice);
     call.screen.lines(call.flags.has('--all') ? formatAll(resolved) : formatSet(resolved));
-    return 0;
+    return exitCode;
   },
 };
 

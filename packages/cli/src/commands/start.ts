@@ -21,6 +21,7 @@ import {
   planPools,
   readEnvFiles,
   refuseProblems,
+  type StaticPlan,
 } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '@limpet/drill/endpoint';
@@ -93,6 +94,7 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   for (const advice of adviseOnCertbotFiles(wanted.settings)) log.info(advice);
   const withNotes = (request: typeof wanted): StartRequest => {
     for (const note of request.notes) log.info(note);
+    if (request.staticPlan !== undefined) void reportStatic(request.staticPlan, log);
     return request;
   };
   const { release } =
@@ -104,6 +106,13 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
     return readWanted(again, wanted.app !== null).then(withNotes);
   };
   return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen, openJobReader(call, wanted));
+}
+
+/** Runs beside the start, which a large site would otherwise delay. */
+async function reportStatic(plan: StaticPlan, log: StdoutLog): Promise<void> {
+  const { describeWithheld, findHeaderProblems } = await import('@limpet/balancer/static-survey');
+  for (const problem of findHeaderProblems(plan)) log.info(`warning: --static skips a part of ${problem}`);
+  for (const line of await describeWithheld(plan)) log.info(line);
 }
 
 /** The configuration that `limpet start` would have with these arguments. Rejects as that command does, and starts nothing. */

@@ -40,6 +40,8 @@ test.each([
   [[], { '--static': 'app.js' }, 'no such folder'],
   [[], { '--static': '/../a=public' }, 'expected folders'],
   [[], { '--static': 'public', '--immutable': '/assets/*' }, 'without wildcards'],
+  [[], { '--static': 'public', '--publish': '*.{py,rb}' }, 'without braces'],
+  [[], { '--publish': 'db.json' }, '--publish only applies to static files'],
   [[], { '--spa': 'true' }, '--spa only applies to static files'],
 ])('refuses %j with %j', async (words, flags, problem) => {
   await expect(plan(words, flags)).rejects.toThrow(problem);
@@ -61,6 +63,16 @@ test('sandboxes a folder of uploads, whatever its prefix is and wherever its sym
   );
 });
 
+test('takes no folder for uploads by its name, unless an app or an upstream can write there', async () => {
+  mkdirSync(join(folder, 'media'), { recursive: true });
+  expect((await plan([], { '--static': 'media' }))?.sandboxed).not.toContain(join(site, 'current/media'));
+  const beside = await plan([], { '--static': 'media', '--upstream': 'n1=http://127.0.0.1:1' });
+  expect([beside?.isAlone, beside?.sandboxed]).toEqual([
+    undefined,
+    expect.arrayContaining([join(site, 'current/media')]),
+  ]);
+});
+
 test("without an app, takes the project's root through its symlink, and withholds Limpet's own files", async () => {
   expect(await plan([], { '--static': '.', '--run-dir': 'run', '--env-file': 'public/vars.txt' })).toEqual({
     folders: [{ prefix: '', folder: join(site, 'current') }],
@@ -70,5 +82,6 @@ test("without an app, takes the project's root through its symlink, and withhold
     ],
     sandboxed: [join(site, 'shared')],
     cwd: join(site, 'current'),
+    isAlone: true,
   });
 });

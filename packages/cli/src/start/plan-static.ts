@@ -3,10 +3,11 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { AppCommand } from '@limpet/cli-base/app/app-command';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { logicalFolder } from '@limpet/cli-base/app/release-link';
-import { parseStaticFolder, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
+import { parseStaticFolder, planPools, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { isInside } from '@limpet/service/app-files';
 import { realOf } from '@limpet/service/changes';
+import { readServices } from '@limpet/service/installed-services';
 import { findWritablePaths } from '@limpet/service/push/writable-paths';
 
 type Shell = Parameters<typeof logicalFolder>[0];
@@ -34,19 +35,38 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
     app === null && isInside(path, shell.folder) ? join(logicalFolder(shell), path.slice(shell.folder.length)) : path;
   const served = folders.map(({ prefix, folder }) => ({ prefix, folder: named(folder) }));
   const paths = served.map(({ folder }) => folder);
+  const isAlone = app === null && planPools(settings).length === 0;
+  const mayBeUploads = isAlone ? [] : folders;
   return {
     folders: served.toSorted((one, other) => other.prefix.length - one.prefix.length),
     withheld: privatePaths
       .filter(({ what }) => what !== workingDirectory)
       .map(({ path, what }) => ({ path: named(path), why: `it belongs to ${what}` })),
     ...(app === null && { cwd: named(shell.folder) }),
+    ...(isAlone && { isAlone }),
+    ...(settings.publish.length > 0 && { published: settings.publish }),
     sandboxed: [
       ...[...paths, app?.release?.link ?? []].flat().flatMap(findSharedFolder),
       // The balancer sees only the last name of a folder, and only after it has resolved the symlinks.
-      ...folders.flatMap(({ folder }) => (uploadsPattern.test(relative(shell.folder, folder)) ? named(folder) : [])),
+      ...mayBeUploads.flatMap(({ folder }) =>
+        uploadsPattern.test(relative(shell.folder, folder)) ? named(folder) : [],
+      ),
       ...findWritablePaths(shell.environment.LIMPET_SERVICE_NAME, paths, app !== null),
     ],
   };
+}
+
+/** The bad lines of `_headers`, and the list of withheld files. Throws like `planStatic`. */
+export async function checkStatic(
+  request: StaticRequest,
+  { folder, environment }: Shell,
+): Promise<Record<'problems' | 'withheld', readonly string[]>> {
+  // A visitor's upload must not fail a push, so the check needs the service's writable paths too.
+  const service = readServices().find(({ runDir }) => runDir === request.settings.runDir);
+  const plan = planStatic(request, { folder, environment: { LIMPET_SERVICE_NAME: service?.name, ...environment } });
+  if (plan === undefined) return { problems: [], withheld: [] };
+  const { describeWithheld, findHeaderProblems } = await import('@limpet/balancer/static-survey');
+  return { problems: findHeaderProblems(plan), withheld: await describeWithheld(plan) };
 }
 
 /** Django keeps its uploads in `media`. A folder further below may be a site on a mounted disk. */

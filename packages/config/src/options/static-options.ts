@@ -16,6 +16,10 @@ export interface StaticPlan {
   readonly withheld: readonly { readonly path: string; readonly why: string }[];
   /** Files and folders that the app can write. They may have uploads, which must not run scripts as the site. */
   readonly sandboxed: readonly string[];
+  /** The globs of `--publish`, for the paths of URLs. Each begins with a slash. */
+  readonly published?: readonly string[];
+  /** The site has no app and no upstream, so nobody can upload. */
+  readonly isAlone?: true;
   /** Without an app: the working directory, in which `limpet run` runs a command. */
   readonly cwd?: string;
 }
@@ -58,7 +62,7 @@ export const staticOptions = {
     byDefault: 'false',
     takes: 'now',
     means:
-      "Serves the index.html of --static to a browser that asks for an unknown page, as a single-page app needs. If you also run an app, index.html replaces the app's 404 response.",
+      "Serves the 200.html or index.html of --static for an unknown page, as a single-page app needs. If you also run an app, that file replaces the app's 404 response to a browser.",
     effect: 'A missing script or image still gets 404.',
   },
   immutable: {
@@ -70,5 +74,16 @@ export const staticOptions = {
     means: 'Path under which browsers may cache static files for a year, such as /assets. You can repeat this flag.',
     effect:
       'Use it only where each build gives changed files new names. Browsers revalidate all other files before each use.',
+  },
+  publish: {
+    // The list is split at commas, so a glob cannot have braces.
+    reader: list('<glob>', 'paths or globs such as /data/db.json or /examples/**/*.py, without braces', (text) =>
+      /[{}\p{Cc}]/u.test(text) ? undefined : text.replace(/^(?:\.?\/)?/, '/'),
+    ),
+    byDefault: '',
+    takes: 'now',
+    means:
+      'URL path or glob of static files to serve although they look private, such as /examples/**/*.py. You can repeat this flag.',
+    effect: "Anyone can read the matching files. It never applies to uploads, or to Limpet's own files.",
   },
 } satisfies OptionTable;

@@ -46,13 +46,22 @@ function explain(written: unknown): readonly string[] {
     const lower = names[at] ?? '';
     if (!namePattern.test(name)) return `header ${at + 1} has no valid name: write ${allowed}`;
     if (lower === 'host') return 'Host has its own setting: upstreamHost, or host of a health check';
-    if (reserved.has(lower) || lower.startsWith(internalPrefix))
-      return `${name} cannot be changed, because Limpet depends on it`;
-    if (names.indexOf(lower) < at) return `${name} appears twice: join its values with a comma`;
-    return value !== null && valuePattern.test(value)
-      ? []
-      : `the value of ${name} must be one line of at most 8192 ASCII characters`;
+    if (names.indexOf(lower) < at && !isReserved(name)) return `${name} appears twice: join its values with a comma`;
+    return explainHeader(name, value) ?? [];
   });
+}
+
+function isReserved(name: string): boolean {
+  const lower = name.toLowerCase().replaceAll('_', '-');
+  return reserved.has(lower) || lower.startsWith(internalPrefix);
+}
+
+/** Why a header with a valid name cannot be configured, or null if it can. */
+export function explainHeader(name: string, value: string | null): string | null {
+  if (isReserved(name)) return `${name} cannot be changed, because Limpet depends on it`;
+  return value !== null && valuePattern.test(value)
+    ? null
+    : `the value of ${name} must be one line of at most 8192 ASCII characters`;
 }
 
 export const headers: OptionReader<ConfiguredHeaders> = {

@@ -24,6 +24,7 @@ export function staticPlanOf(
   const source = realOf(fileOf(app, version));
   const withSource = folders.filter(({ folder }) => isInside(source, realOf(folder)));
   return {
+    ...staticPlan,
     folders,
     withheld: [
       ...staticPlan.withheld.flatMap(({ path, why }) => placesOf(path).map((place) => ({ path: place, why }))),
