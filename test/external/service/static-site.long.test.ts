@@ -40,7 +40,12 @@ describe('a site of files alone', () => {
     host.write('/srv/docs/index.html', 'docs');
     host.write('/srv/docs/package.json', '{}');
     host.write('/srv/docs/limpet.config.yaml', 'static: .\n');
-    expect(await host.run(install('docs', '--domain docs.test'))).toContain('runs   its files');
+    host.write('/srv/docs/_headers', '/*\n  Basic-Auth: ann:secret\n');
+    expect(await host.refusal(install('docs', '--domain docs.test'))).toContain('_headers: line 2: Basic-Auth');
+    await host.run('rm /srv/docs/_headers');
+    expect(await host.run(install('docs', '--domain docs.test'))).toMatch(
+      /withholds \/package.json.*runs {3}its files/s,
+    );
     expect(await curl('https://docs.test/')).toBe('docs');
     for (const name of ['package.json', 'limpet.config.yaml'])
       expect(await statusOf(`https://docs.test/${name}`)).toBe('404');

@@ -12,7 +12,7 @@ import type { NamedFiles } from '../own-files.ts';
 import { commandIn } from '../plan/choose-limpet.ts';
 import { parseResult } from '../run-as-user.ts';
 import type { ServicePlan } from '../service-files.ts';
-import { presentFolderOf } from './install-context.ts';
+import { presentFolderOf, type Say } from './install-context.ts';
 
 /* What an install asks the service's own Limpet, as the service's user. */
 
@@ -53,8 +53,10 @@ export function assertCanRun(plan: ServicePlan, account: Account): void {
 }
 
 /** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
-export function checkSettings(plan: ServicePlan, named: NamedFiles, account: Account): string | null {
-  const { app } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
+export function checkSettings(plan: ServicePlan, named: NamedFiles, account: Account, say?: Say): string | null {
+  const { app, problems = [], withheld = [] } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
+  if (problems.length > 0) throw serviceError(problems.join('\n'));
+  for (const line of withheld) say?.(line);
   if (app !== undefined)
     return app && asUser(account, () => relative(realpathSync(presentFolderOf(plan)), realpathSync(app)));
   const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);

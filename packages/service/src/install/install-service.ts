@@ -80,7 +80,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
   const isCheckedLater = own.needsStop && presentFolderOf(plan) !== plan.folder;
   await provideCertificate(install, account, !isCheckedLater);
-  let appFile = isCheckedLater ? null : checkSettings(plan, named, account);
+  let appFile = isCheckedLater ? null : checkSettings(plan, named, account, install.say);
   if (plan.hasReleases) asUser(account, () => prepareReleases(plan, own, changes));
   const { file: hookCommand, launcher } = prepareLauncher(plan, plan.hookCommand, account, changes);
   const files = compareFiles(install, hookCommand, account);
@@ -90,7 +90,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   else if (namesApp || own.needsStop || lacksHome(plan, account)) units.pause();
   const writesMore = own.openForWriting();
   own.move();
-  if (isCheckedLater) appFile = checkSettings(plan, named, account);
+  if (isCheckedLater) appFile = checkSettings(plan, named, account, install.say);
   if (plan.hasReleases) allowPushes(plan, account, changes);
   if (plan.hasReleases) warnOfBuild(install, account);
   if (namesApp) asUser(account, () => forgetDeploy(plan, changes));

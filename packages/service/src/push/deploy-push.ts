@@ -144,7 +144,9 @@ async function checkStart(push: UnpackedPush): Promise<boolean> {
   }
   const ignoredApp = await warnOfIgnoredApp(appWords, release, site);
   if (ignoredApp !== null) say(ignoredApp);
-  if (!site.canStart(release))
+  const start = site.checkStart(release);
+  if (start === 'warns') return refuse(push, 'the _headers file has the problems above. Fix them, and push again');
+  if (start === 'fails')
     return refuse(
       push,
       'Limpet could not start in this release. Push what it lacks, or name that with limpet service install --shared <path>',

@@ -82,7 +82,7 @@ async function restore(
     new SharedLinks(previous, [], repository, null, new Handover(previous, null)).linkMissing();
   if (new DataCheck(change, previous, withdrawn).refusesRollback(withdrawn))
     throw refusal('the previous release would lack or reset data');
-  if (!site.canStart(previous)) throw refusal(`Limpet could not start in ${previous}`);
+  if (site.checkStart(previous) === 'fails') throw refusal(`Limpet could not start in ${previous}`);
   const given = site.service === undefined ? [] : deployArguments(site.service);
   // Without a service, a deploy that names no app repeats the running one.
   const needsApp = site.service !== undefined && !site.hasOnlyFiles;

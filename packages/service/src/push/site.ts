@@ -8,6 +8,7 @@ import { pointLink, realOf } from '../changes.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';
 import { hasApp, readServices, type Service, startArguments, stateFolderOf } from '../installed-services.ts';
 import { tryProgram } from '../machine.ts';
+import { parseResult } from '../run-as-user.ts';
 import { configFlagsOf } from './release-app.ts';
 
 const pollMs = 200;
@@ -94,10 +95,13 @@ export class PushSite {
     return this.run(folder, [file, ...words], { env, stdio, maxBuffer: 2 ** 28 });
   }
 
-  /** A deploy does not read the files that Limpet's own options name, but the next start does. */
-  canStart(release: string): boolean {
+  /** A deploy does not read the files that Limpet's own options name, but the next start does. `warns`: it would skip a bad line. */
+  checkStart(release: string): 'passes' | 'warns' | 'fails' {
     const given = this.service === undefined ? [] : startArguments({ start: { ...this.service.start, rest: [] } });
-    return this.limpet(release, ['check', ...given], 'pipe').status === 0;
+    if (this.limpet(release, ['check', ...given], 'pipe').status === 0) return 'passes';
+    const { file, env } = this.limpetIn(release);
+    const { stdout } = this.run(release, [file, 'check', '--json', ...given], { env, stdio: 'pipe' });
+    return parseResult(String(stdout ?? '')).settings === undefined ? 'fails' : 'warns';
   }
 
   /** What systemd is doing with the service. It goes on starting one that is `failing`. */

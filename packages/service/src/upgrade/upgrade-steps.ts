@@ -2,7 +2,7 @@ import { type ExitCode, type Invocation, printResult } from '@limpet/cli-base/li
 import { syncFront } from '../front/haproxy.ts';
 import { type Service, serviceAccountOf, startArguments, workingFolderOf } from '../installed-services.ts';
 import { serviceError, tryProgramAs } from '../machine.ts';
-import { runAsUser } from '../run-as-user.ts';
+import { parseResult, runAsUser } from '../run-as-user.ts';
 import type { Units } from '../units.ts';
 
 /*
@@ -32,8 +32,10 @@ export const sayOf =
 /** Checks the Limpet of `next`, and updates the front. `startsAnew`: it takes no processes over. */
 export async function prepare({ say }: UpgradeContext, next: Service, startsAnew: boolean): Promise<void> {
   say(`checking ${next.command} with ${next.node}`);
-  if (startsAnew) checkWith(next, ['check', ...startArguments(next)]);
-  else checkTakeover(next, 'check');
+  if (!startsAnew) checkTakeover(next, 'check');
+  // A bad line in `_headers` fails the check, but not the start.
+  else if (parseResult(runAsService(next, ['check', '--json', ...startArguments(next)]).output).settings === undefined)
+    checkWith(next, ['check', ...startArguments(next)]);
   if (next.front === undefined) return;
   say('reloading the front');
   await syncFront(true);
