@@ -117,6 +117,16 @@ describe('an app that responds first', () => {
     expect(await endOf(name)).toBe(digestOf(body));
   });
 
+  test.each([
+    ['iterator', 250_000],
+    ['pipe', 250_000],
+    ['pipe', 100_000],
+  ])('gets all, although it has read only buffered bytes by then (%s, %i bytes)', async (how, bytes) => {
+    const [name, body] = [randomUUID(), randomBytes(bytes)];
+    expect(await sendBeforeReading(`/late/${how}/${name}`, body)).toContain(' 202 ');
+    expect(await endOf(name)).toBe(digestOf(body));
+  });
+
   test.each(['pipeline', 'lines', 'again'])('outlives a cancelled upload that it reads carelessly: %s', async (how) => {
     const [name, before] = [randomUUID(), (await cluster.status()).nodes[0]?.pid];
     (await clients['HTTP/1.1']?.(`/careless/${how}/${name}`, randomBytes(100_000), 5_000_000))?.leave();

@@ -8,6 +8,7 @@ export {
   restoreNonBlocking,
   type SocketHandle,
 } from './descriptor-table.ts';
+export { keepRequestBody } from './early-response.ts';
 export { spareUnsentResponses } from './idle-connections.ts';
 export { afterInput, InputTimeout } from './input-timeout.ts';
 export { every, Pace, processPace, quietTurnMs } from './pace.ts';

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { replayBytesMax } from '@limpet/core';
 import { containError } from '@limpet/session';
-import { InputTimeout } from '@limpet/system';
+import { InputTimeout, keepRequestBody } from '@limpet/system';
 
 const checkMs = 250;
 /** How long a body may lie unread if the app has refused it, or has no listener for it. Many clients read a response only after their upload. */
@@ -34,6 +34,13 @@ function isAbandoned({ status, hasReader, unreadMs, keepAliveMs, isStopping }: B
   return keepAliveMs > 0 && unreadMs >= keepAliveMs + keepAliveSlackMs;
 }
 
+const hasReader = (req: IncomingMessage): boolean => req.listenerCount('data') + req.listenerCount('readable') > 0;
+
+/** Call when the response finishes, before Node's own listener. An app that has begun to read the body may read on. */
+export function keepBodyIfRead(req: IncomingMessage): void {
+  if (req.readableDidRead && hasReader(req)) keepRequestBody(req);
+}
+
 /**
  * Follows a body that is incomplete when its response has been sent, and calls `onOver` when the app has read it, or never will. Node no
  * longer watches such a request, so the app would get no event for a cut. `socket`: the connection from the balancer.
@@ -51,7 +58,6 @@ export function followUnreadBody(
   let takenBytes = 0;
   let unreadMs = 0;
   let isGivenUp = false;
-  const hasReader = (): boolean => req.listenerCount('data') + req.listenerCount('readable') > 0;
   const end = (): void => {
     timer.clear();
     req.off('close', end);
@@ -62,10 +68,10 @@ export function followUnreadBody(
     if (req.complete) return;
     end();
     // An app that has refused a body expects its client to stop, and its listener for errors may try to respond again.
-    if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader() || !req.readableFlowing)) failAtEnd(req, res);
+    if (res.statusCode < (isGivenUp ? 400 : 300) && (hasReader(req) || !req.readableFlowing)) failAtEnd(req, res);
   };
   const check = (): void => {
-    const use = { status: res.statusCode, hasReader: hasReader(), unreadMs, keepAliveMs, isStopping: isStopping() };
+    const use = { status: res.statusCode, hasReader: hasReader(req), unreadMs, keepAliveMs, isStopping: isStopping() };
     if (!isAbandoned(use)) return;
     isGivenUp = true;
     if (req.complete) end();

@@ -14,6 +14,7 @@ const needed: readonly (readonly [owner: keyof NodeSamples, fields: readonly str
   ['response', ['_header', '_hasBody', '_contentLength', 'chunkedEncoding'], shortResponse],
   ['response', ['shouldKeepAlive'], "the app's calls to its own port may not save their sessions"],
   ['request', ['upgrade'], 'a WebSocket may not save its session, and may hold its lock() forever'],
+  ['request', ['_consuming'], 'an app that responds before it has read an upload may get only a part of it'],
   ['server', ['_connections'], wrongClose],
   ['socket', ['_server'], wrongClose],
   ['module', ['_compile'], 'the sessions of express-session and @fastify/session may end with their process'],
