@@ -163,6 +163,8 @@ class ClientConnection {
   handOver(): void {
     const socket = this.#socket;
     this.#detach();
+    // Node's parser reads past the socket's stream, so new bytes would overtake any chunk that a pause leaves there. It gets only one.
+    for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) this.#chunks.push(chunk);
     const bytes = this.#drainChunks();
     if (bytes.length > 0) socket.unshift(bytes);
     this.#lane.handOver(this, socket);
