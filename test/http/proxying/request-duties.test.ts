@@ -170,10 +170,13 @@ describe('a request', () => {
   });
 
   test('is refused with 414, 431 or 501 if it has too much of something', async () => {
-    const line = 'GET  HTTP/1.1'.length;
     expect(await received(rig, request(`/${'x'.repeat(8_191)}`))).toContain('xxx HTTP/1.1\r\n');
     expect((await refusal(rig, request(`/${'x'.repeat(8_192)}`))).status).toBe(414);
-    expect((await refusal(rig, request(`/${'x'.repeat(17_000 - line)}`))).status).toBe(431);
+    for (const length of [17_000, 70_000, 500_000]) {
+      const { status, body } = await refusal(rig, request(`/${'x'.repeat(length)}`));
+      expect([status, body]).toEqual([414, expect.stringContaining('This address is too long')]);
+      expect((await refusal(rig, request('/', [`Cookie: a=${'x'.repeat(length)}`]))).status).toBe(431);
+    }
     const many = (count: number) => Array.from({ length: count }, (_, at) => `X-${at}: 1`);
     expect(await received(rig, request('/', many(99)))).toContain('\r\nX-98: 1\r\n');
     expect((await refusal(rig, request('/', many(100)))).status).toBe(431);

@@ -2,7 +2,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { ErrorCode } from '@limpet/core';
+import { InputTimeout } from '@limpet/system';
 import { lingeringClose } from '../connection/closing.ts';
+import { runGuarded } from '../connection/exceptions.ts';
 import { pageWithHeaders, type WithResponseHeaders } from '../http/configured-headers.ts';
 import { formatPage, renderPage, type SitePages } from '../http/page.ts';
 import { lastPipelined } from './pipelining.ts';
@@ -20,8 +22,8 @@ export interface RefusalOptions extends WithResponseHeaders {
 
 /** Writes an error page directly to the socket, and closes it. */
 export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOptions = {}): void {
-  // Node gives nothing of a head that is too large. Its usual cause is a browser's cookies.
-  const assumed = code === 'LIMPET_HEADERS_TOO_LARGE' ? 'text/html' : '';
+  // Node gives nothing of a head that is too large. Its usual cause is a browser's cookies, or a link.
+  const assumed = code === 'LIMPET_HEADERS_TOO_LARGE' || code === 'LIMPET_TARGET_TOO_LONG' ? 'text/html' : '';
   const { what = '', isHead = false, accept = assumed, ...rest } = options;
   const page = renderPage(code, { accept, detail: { what, method: what }, ...rest });
   lingeringClose(socket, formatPage(pageWithHeaders(page, options, socket instanceof TLSSocket), isHead));
@@ -57,6 +59,33 @@ export function abortConnection(
     // After a head that was served, the bytes of a page would be read as part of that response.
     else if (!turn.down.finishLingering()) socket.destroy();
   });
+}
+
+/** How long the refusal of a head waits for the end of the line that has made it too large. */
+const lineEndMs = 500;
+const requestLineEnd = /HTTP\/1\.[01]\r$/;
+
+/**
+ * Stops parsing a head that is too large, and calls back at the end of the line that has exceeded the limit. Node does not say which line
+ * that is, and its start is gone, but a request line ends with the version. `rest`: the received bytes that the parser has not taken.
+ */
+export function afterLongLine(socket: Duplex, rest: Buffer, refuse: (isRequestLine: boolean) => void): void {
+  if (broken.has(socket)) return;
+  ignore(socket);
+  let tail = '';
+  const finish = (): void => {
+    timer.clear();
+    socket.off('data', read);
+    if (!broken.has(socket) && socket.writable) refuse(requestLineEnd.test(tail));
+  };
+  const read = (chunk: Buffer): void => {
+    const end = chunk.indexOf('\n');
+    tail = (tail + chunk.toString('latin1', 0, end < 0 ? chunk.length : end)).slice(-'HTTP/1.1\r'.length);
+    if (end >= 0) finish();
+  };
+  const timer = new InputTimeout(() => runGuarded(socket, finish), lineEndMs).unref();
+  socket.on('data', read).prependOnceListener('end', finish);
+  read(rest);
 }
 
 /**

@@ -25,7 +25,7 @@ import type { BalancerContext } from '../proxy/route-request.ts';
 import { isUpgrade, upgrade } from '../websocket/upgrade.ts';
 import { detectChunkJoining, limitChunkExtensions } from './chunk-extensions.ts';
 import { afterPipelined, lastPipelined, PipelinedRequest } from './pipelining.ts';
-import { abortConnection, ignoreRest, refuseBytes } from './refusal.ts';
+import { abortConnection, afterLongLine, ignoreRest, refuseBytes } from './refusal.ts';
 
 export type Http1Server = PlainServer | TlsServer;
 
@@ -106,18 +106,11 @@ export function createHttp1Server(
     if (!isOfHttp(error.code) || !socket.writable || isSilent) socket.destroy();
     // If the `close` before them came in a trailer, only the parser knows of it.
     else if (error.code === 'HPE_CLOSED_CONNECTION') ignoreRest(socket);
-    else {
-      const code = codeOfClientError(error);
-      const limit = limitOf(code);
-      if (limit !== null) context.refusals.record(limit);
-      // A fault of the head counts before one of its body, also in a pipelined request that has not had its turn yet.
-      const request = lastPipelined(socket)?.request;
-      const { settings } = context.cluster;
-      const { sitePages, responseHeaders } = settings ?? {};
-      const head = request?.complete === false && settings ? buildRequestHead(rawHeadOf(request), settings) : null;
-      if (head?.kind === 'refused') abortConnection(socket, head.code, { what: head.what, sitePages, responseHeaders });
-      else abortConnection(socket, code, { sitePages, responseHeaders });
-    }
+    else if (error.code === 'HPE_HEADER_OVERFLOW' && error.rawPacket !== undefined) {
+      afterLongLine(socket, error.rawPacket.subarray(error.bytesParsed), (isRequestLine) =>
+        refuseUnparsed(context, socket, isRequestLine ? 'LIMPET_TARGET_TOO_LONG' : 'LIMPET_HEADERS_TOO_LARGE'),
+      );
+    } else refuseUnparsed(context, socket, codeOfClientError(error));
   });
   server.on('upgrade', (request, socket, early) => {
     const ignore = (): void => {};
@@ -136,6 +129,18 @@ export function createHttp1Server(
     });
   });
   return server;
+}
+
+/** Refuses a request at which Node's parser has stopped. */
+function refuseUnparsed({ cluster: { settings }, refusals }: BalancerContext, socket: Duplex, code: ErrorCode): void {
+  const limit = limitOf(code, settings?.clientLimits ?? clientLimitsDefault);
+  if (limit !== null) refusals.record(limit);
+  // A fault of the head counts before one of its body, also in a pipelined request that has not had its turn yet.
+  const request = lastPipelined(socket)?.request;
+  const { sitePages, responseHeaders } = settings ?? {};
+  const head = request?.complete === false && settings ? buildRequestHead(rawHeadOf(request), settings) : null;
+  if (head?.kind === 'refused') abortConnection(socket, head.code, { what: head.what, sitePages, responseHeaders });
+  else abortConnection(socket, code, { sitePages, responseHeaders });
 }
 
 function onEnd(this: Socket): void {
@@ -184,7 +189,8 @@ function codeOfClientError({ code, rawPacket, bytesParsed = 0 }: ClientError): E
 }
 
 /** The limit that Node's parser has enforced. */
-function limitOf(code: ErrorCode): ReportedLimit | null {
+function limitOf(code: ErrorCode, { targetBytes, headBytes }: ClientLimits): ReportedLimit | null {
+  if (code === 'LIMPET_TARGET_TOO_LONG') return targetBytes < headBytes ? 'targetBytes' : 'headBytes';
   if (code === 'LIMPET_HEADERS_TOO_LARGE') return 'headBytes';
   if (code === 'LIMPET_CHUNK_EXTENSIONS') return 'chunkExtensionBytes';
   return code === 'LIMPET_REQUEST_TIMEOUT' ? 'headTimeMs' : null;
