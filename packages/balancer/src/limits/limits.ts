@@ -8,7 +8,7 @@ export { replayBytesMax } from '@limpet/core';
 export const readAheadBytes = 64 * 1024;
 /** Largest request head whose parsed form a connection caches. */
 export const cachedHeadBytesMax = 4 * 1024;
-/** Maximum pipelined requests waiting on one connection. Above that, it is closed. */
+/** Maximum parsed requests waiting on one connection. Above that, it is closed. The fast lane leaves waiting requests unparsed. */
 export const pipelinedMax = 100;
 /** Maximum size of a PROXY header, with its TLVs. A longer one closes the connection. */
 export const proxyHeaderBytesMax = 4 * 1024;
