@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { isOwnHost } from './admin.ts';
 import { AdminPort, status } from './admin-port.test-suite.ts';
 
@@ -32,6 +32,14 @@ describe('the admin port', () => {
     expect([code, JSON.parse(body).message]).toEqual([503, 'requests cannot be served: no node serves yet']);
     expect(await codeOf('/readyz')).toBe('503 LIMPET_NOT_READY');
     port.status = status;
+  });
+
+  test('is ready for a site of files when a balancer serves', async () => {
+    onTestFinished(() => void Object.assign(port, { status }));
+    port.status = { ...status, appFile: null, ring: [], nodes: [], pools: [] };
+    expect((await port.ask('/readyz')).code).toBe(200);
+    port.status = { ...port.status, balancers: [] };
+    expect((await port.ask('/readyz')).body).toContain('no balancer serves');
   });
 
   test('runs an action as the same query as the command, with the same refusals', async () => {
