@@ -91,13 +91,16 @@ describe('run directory', () => {
     const refused = { code: 'LIMPET_OTHER_USER', message: expect.stringContaining(`${run.path}, so`) };
     expect(asNobody(() => findRunDirectory(run.path))).toMatchObject(refused);
     expect(asNobody(() => findRunDirectory(run.path))).toMatchObject({
-      message: expect.stringContaining("sudo -u '#0'"),
+      message: expect.stringContaining("sudo -u 'root'"),
     });
     expect(asNobody(() => listLogs(run.path))).toMatchObject(refused);
     expect(asNobody(() => findRunDirectory(join(folder, 'none')))).toMatchObject({ path: join(folder, 'none') });
     expect(findRunDirectory(run.path)).toEqual(run);
     chownSync(run.path, 65_534, 65_534);
-    expect(() => assertOwner(run)).toThrow("sudo -u '#65534'");
+    expect(() => assertOwner(run)).toThrow("sudo -u 'nobody'");
+    // A service keeps its run directory in a closed folder. This user has no name.
+    chownSync(run.path, 54_321, 54_321);
+    expect(String(asNobody(() => findRunDirectory(join(run.path, 'limpet'))))).toContain("sudo -u '#54321'");
   });
 
   test('refuses a run directory that is a file', () => {
