@@ -244,3 +244,35 @@ test('starts an app whose name only looks like that of such a file', () => {
 test('refuses any other file of settings', () => {
   expect(start('settings.json', '{"nodes":2}')).toContain('--config');
 });
+
+const translateServe = (fields: string): readonly string[] =>
+  start('ecosystem.config.js', `module.exports = { apps: [{ script: 'serve', ${fields} }] };`).split('\n').slice(1, -1);
+
+test.each([
+  ["env: { PM2_SERVE_PATH: 'build', PM2_SERVE_PORT: 8089, PM2_SERVE_SPA: 'true' }", 'build --port 8089 --spa'],
+  ["env: { PORT: 3000, PM2_SERVE_SPA: 'false', PM2_SERVE_HOMEPAGE: '/index.html' }", '.'],
+  ["args: 'dist 5000 0.0.0.0', env: { PM2_SERVE_SPA: true }", 'dist --port 5000 --host 0.0.0.0 --spa'],
+  ["args: 'a', env: { PM2_SERVE_PATH: 'b' }, env_production: { PM2_SERVE_PATH: 'my site' }", "'my site'"],
+])("translates pm2's server for files with %s", (fields, flags) => {
+  expect(translateServe(fields)).toEqual([`  limpet start --static ${flags}`]);
+});
+
+test("leaves gaps for what pm2's server for files gets from elsewhere", () => {
+  expect(translateServe("args: '-s build', env: { PM2_SERVE_SPA: process.env.SPA }")[0]).toBe(
+    '  limpet start --static <folder> --port <port> <PM2_SERVE_SPA>',
+  );
+});
+
+test("says which settings of pm2's server for files are lost, and prints no password", () => {
+  const auth = "PM2_SERVE_BASIC_AUTH: 'true', PM2_SERVE_BASIC_AUTH_PASSWORD: 'secret'";
+  const said = translateServe(`env: { ${auth}, PM2_SERVE_HOMEPAGE: '/app.html', PM2_SERVE_FTP: true }`).join();
+  expect(said).toMatch(/asks for no password.*always index\.html.*does not list directories/);
+  expect(said).not.toContain('secret');
+});
+
+test("offers no job for pm2's server for files beside an app", () => {
+  const yaml = 'apps:\n  - script: api.js\n  - script: serve\n    cwd: web\n    env:\n      PM2_SERVE_PATH: ./dist\n';
+  const said = start('ecosystem.yml', yaml);
+  expect(said).toContain('\n  cd web && limpet start --static ./dist\n');
+  expect(said.match(/--job .*/g)).toEqual(["--job 'node api.js' --kill-signal SIGINT"]);
+});

@@ -23,6 +23,9 @@ const killSignal = ['--kill-signal', 'SIGINT'];
 const formatWords = (words: readonly string[]): string =>
   words.map((word) => (gapPattern.test(word) ? word : formatCommand([word]))).join(' ');
 
+const flagsOf = (values: Readonly<Record<string, string | undefined>>): string[] =>
+  Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+
 /** The part of the file that describes one app. */
 class Pm2App {
   readonly #text: string;
@@ -87,19 +90,18 @@ class Pm2App {
     return new Map(blocks.map(([, , name = '', block = '']) => [name, block]));
   }
 
-  /** A flag of the command or of its npm script overrides `PORT`, and on a server `env_production` overrides `env`. */
+  /** On a server, `env_production` overrides `env`. */
+  #readVariable(name: string): string | undefined {
+    const inBlock = (block: string): string | undefined =>
+      new Pm2App(this.#variableBlocks.get(block) ?? '', this.#file, this.#folder).read(name);
+    return inBlock('env_production') ?? inBlock('env') ?? this.read(name);
+  }
+
+  /** A flag of the command or of its npm script overrides `PORT`. */
   get port(): string | undefined {
     const [, script] = /^(?:npm|pnpm|yarn) (?:run )?(\S+)/.exec(this.#command) ?? [];
     const line = script === undefined ? '' : readManifest(this.#pathOf('.'))?.scripts?.[script];
-    const inBlock = (name: string): string | undefined =>
-      new Pm2App(this.#variableBlocks.get(name) ?? '', this.#file, this.#folder).read('PORT');
-    return (
-      portFlagPattern.exec(`${this.#command} ${line}`)?.[0] ??
-      inBlock('env_production') ??
-      inBlock('env') ??
-      this.read('PORT') ??
-      this.read('port')
-    );
+    return portFlagPattern.exec(`${this.#command} ${line}`)?.[0] ?? this.#readVariable('PORT') ?? this.read('port');
   }
 
   /** The entries of `env`, `env_production` and so on, each as it is written. */
@@ -145,6 +147,7 @@ class Pm2App {
 
   /** Whether it is no Node app, which Limpet could load. */
   get isAsIs(): boolean {
+    if (this.isFileServer) return false;
     const interpreter = this.#interpreter;
     // An interpreter that the file computes says nothing, so the script decides.
     const isUnknown = gapPattern.test(interpreter ?? '');
@@ -199,15 +202,46 @@ class Pm2App {
     ];
   }
 
+  /** For this name, pm2 runs its own server for static files (`lib/API/Serve.js`), even if the package `serve` is installed. */
+  get isFileServer(): boolean {
+    return this.read('script') === 'serve';
+  }
+
+  /** That server takes its variables first, and then its arguments. It ignores `PORT`. */
+  get #fileServerFlags(): readonly string[] {
+    const args = this.read('args') ?? '';
+    // Anything but plain words was written for another server, or needs a shell to read it.
+    const [path, port, host] = /^-|\s-|['"<]/.test(args) ? ['<folder>', '<port>'] : (args.match(/\S+/g) ?? []);
+    const values = {
+      '--static': this.#readVariable('PM2_SERVE_PATH') || path || '.',
+      '--port': this.#readVariable('PM2_SERVE_PORT') || port,
+      '--host': this.#readVariable('PM2_SERVE_HOST') || host,
+    };
+    const spa = this.#readVariable('PM2_SERVE_SPA') ?? '';
+    return [...flagsOf(values), ...(spa === 'true' ? ['--spa'] : gapPattern.test(spa) ? [spa] : [])];
+  }
+
+  /** The settings of that server which the command lacks. */
+  get fileServerNotes(): readonly string[] {
+    const isSet = (name: string, byDefault: RegExp): boolean => !byDefault.test(this.#readVariable(name) ?? '');
+    const notes = [
+      isSet('PM2_SERVE_BASIC_AUTH', /^(?:false)?$/) &&
+        'The file sets PM2_SERVE_BASIC_AUTH, but this command asks for no password. Anyone who reaches its port can read the files.',
+      isSet('PM2_SERVE_HOMEPAGE', /^(?:\/?index\.html)?$/) &&
+        "The file sets PM2_SERVE_HOMEPAGE, but Limpet's home page is always index.html. Rename that page.",
+      isSet('PM2_SERVE_FTP', /^(?:false)?$/) && 'The file sets PM2_SERVE_FTP, but Limpet does not list directories.',
+    ];
+    return this.isFileServer ? notes.filter((note) => note !== false) : [];
+  }
+
   /** The command that runs it as the site. */
   translate(jobFlags: readonly string[] = []): string {
+    const cwd = this.read('cwd');
+    const start = `${cwd === undefined ? '' : `${formatWords(['cd', cwd])} && `}limpet start`;
+    const forJobs = jobFlags.length > 0 ? [...jobFlags, ...killSignal] : [];
+    if (this.isFileServer) return `${start} ${formatWords([...this.#fileServerFlags, ...forJobs])}`;
     const { isAsIs } = this;
-    const [script, cwd, args, instances = '1'] = [
-      this.#script,
-      this.read('cwd'),
-      this.read('args'),
-      this.read('instances'),
-    ];
+    const [script, args, instances = '1'] = [this.#script, this.read('args'), this.read('instances')];
     const readTime = (key: string) => this.read(key)?.replace(/^\d+$/, '$&ms');
     const values = {
       '--nodes': /^(?:max|0|-\d+)$/.test(instances) ? 'auto' : instances,
@@ -217,12 +251,11 @@ class Pm2App {
       '--kill-timeout': readTime('kill_timeout'),
       '--node-args': isAsIs ? undefined : this.#nodeArgs,
     };
-    const words = Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+    const words = flagsOf(values);
     for (const [key, flag] of isAsIs ? [] : Object.entries({ wait_ready: '--wait-ready', watch: '--watch' })) {
       const isOn = this.#isOn(key, false);
       if (isOn !== false) words.push(isOn ? flag : `<${key}>`);
     }
-    if (jobFlags.length > 0) words.push(...jobFlags, ...killSignal);
     // With a program such as npm as the script, the arguments are part of the command.
     const isCommand = isAsIs || /\s/.test(script) || (/^[\w-]+$/.test(script) && !isFile(this.#pathOf(script)));
     // Limpet takes over the site's port, so a command that runs as it is needs another.
@@ -230,7 +263,7 @@ class Pm2App {
       ? ['--as-is', this.#command.replace(portFlagPattern, '$$PORT')]
       : [isCommand ? this.#command : script];
     const rest = args === undefined || isCommand ? '' : ` -- ${args}`;
-    return `${cwd === undefined ? '' : `${formatWords(['cd', cwd])} && `}limpet start ${formatWords([...app, ...words])}${rest}`;
+    return `${start} ${formatWords([...app, ...words, ...forJobs])}${rest}`;
   }
 }
 
@@ -253,23 +286,25 @@ export function explainPm2File(file: string, folder: string): string | null {
   const hasSeveral = lasting.length > 1;
   const shared = first.variables.filter((entry) => apps.every(({ variables }) => variables.includes(entry)));
   const flagOf = (app: Pm2App): readonly string[] => app.translateJob(first, shared);
+  const programs = apps.filter(({ isFileServer }) => !isFileServer);
   const lines = [
     "Limpet does not read pm2's files. Run this instead:",
     ...(hasSeveral
       ? lasting.map((app) => `  ${app.translate()}`)
       : [`  ${first.translate(scheduled.flatMap(flagOf))}`]),
     ...(lasting.some(({ isAsIs }) => isAsIs) ? ['With --as-is, have the command listen on 127.0.0.1:$PORT.'] : []),
-    ...(/\benv\w*["']?\s*:/.test(text)
+    ...lasting.flatMap(({ fileServerNotes }) => fileServerNotes),
+    ...(/\benv\w*["']?\s*:/.test(text) && (apps.length === 0 || programs.length > 0)
       ? ['Put the variables from env in a file, and pass that file to --env-file.']
       : []),
-    ...(hasSeveral
+    ...(hasSeveral ? ['Each app that listens needs a --port, --admin-port and --run-dir of its own.'] : []),
+    ...(hasSeveral && programs.length > 0
       ? [
-          'Each app that listens needs a --port, --admin-port and --run-dir of its own.',
           "An app that does not listen, such as a queue worker, is a job. Add the matching line below to the site's command instead:",
-          ...apps.map((app) => `  ${formatCommand([...flagOf(app), ...killSignal])}`),
+          ...programs.map((app) => `  ${formatCommand([...flagOf(app), ...killSignal])}`),
         ]
       : []),
-    ...(hasSeveral ? apps : scheduled).flatMap(({ jobNotes }) => jobNotes),
+    ...(hasSeveral ? programs : scheduled).flatMap(({ jobNotes }) => jobNotes),
   ];
   const gaps = lines.some((line) => /<\w+>/.test(line)) ? ['Fill in the placeholders between < and >.'] : [];
   return [...lines, ...gaps, 'The other settings are in docs/migration.md#from-pm2'].join('\n');
