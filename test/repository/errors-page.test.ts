@@ -18,8 +18,11 @@ describe('the table of errors', () => {
   });
 
   test('has no unused code', () => {
-    const sources = listSources().filter((file) => !/packages\/core\/src\/errors\/(?:errors|warnings)\.ts$/.test(file));
-    const text = sources.map((file) => readFileSync(file, 'utf8')).join('\n');
-    expect(Object.keys({ ...errorTable, ...warningTable }).filter((code) => !text.includes(code))).toEqual([]);
+    const sources = listSources().filter((file) => !/\/(?:core\/src\/errors|testing)\//.test(file));
+    // Only a whole string counts: a comment, a key of a table or the start of a longer code raises no error.
+    const strings = new Set(
+      sources.flatMap((file) => readFileSync(file, 'utf8').match(/(?<=')LIMPET_\w+(?=')/g) ?? []),
+    );
+    expect(Object.keys({ ...errorTable, ...warningTable }).filter((code) => !strings.has(code))).toEqual([]);
   });
 });
