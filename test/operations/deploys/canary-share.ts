@@ -22,6 +22,12 @@ export async function expectShareSparesSignedInUsers(store: string): Promise<voi
   forgetVersionCookies(users);
   expect(await versionsSeen(cluster, users)).toEqual(expected);
 
+  // The same name and file make the same cookie, which these users still have.
+  await operate(cluster, 'canary', 'recall', 'v2');
+  await operate(cluster, 'canary', 'start', counterApp, '--name', 'v2', '--share', '100');
+  expect(await versionsSeen(cluster, users)).toEqual(Array(20).fill('v1'));
+  expect(await versionsSeen(cluster, await createUsers(cluster.url, 2))).toEqual(['v2', 'v2']);
+
   await operate(cluster, 'canary', 'recall', 'v2');
   await operate(cluster, 'canary', 'start', counterApp, '--name', 'v3', '--share', '100');
   expect(await versionsSeen(cluster, users)).toEqual(Array(20).fill('v1'));

@@ -26,6 +26,11 @@ interface Verified extends ReadPinCookie {
 const noAffinityKeys: readonly AffinityKey[] = [];
 const noCookies: readonly SetCookie[] = [];
 
+interface NamedUpstream extends Pick<UpstreamPlan, 'name'> {
+  /** A cookie that names it is ignored if it was issued before this time. */
+  readonly sinceMs?: number | undefined;
+}
+
 /** The affinity cookie that a pool adds to responses. It names the user's upstream. */
 export class InsertedCookie {
   readonly #method: Extract<Stickiness, { readonly kind: 'insert' }>;
@@ -33,12 +38,14 @@ export class InsertedCookie {
   readonly #keys: readonly PinCookieKey[];
   readonly #tags: ReadonlyMap<string, number>;
   readonly #names: ReadonlyMap<number, string>;
+  /** By tag. Rounded up to whole seconds, which is all that a cookie records. */
+  readonly #sinceMs = new Map<number, number>();
   readonly #by: AffinitySource;
   readonly #keyOf: (shown: string) => string;
 
   constructor(
     method: Extract<Stickiness, { readonly kind: 'insert' }>,
-    pool: Pick<PoolPlan, 'name'> & { readonly upstreams: readonly Pick<UpstreamPlan, 'name'>[] },
+    pool: Pick<PoolPlan, 'name'> & { readonly upstreams: readonly NamedUpstream[] },
     rankKey: SipKey,
     macKeys: readonly SipKey[],
     by: AffinitySource = 'insert',
@@ -52,6 +59,8 @@ export class InsertedCookie {
     this.#keyOf = (shown) => affinityDigest(rankKey, pool.name, by, shown);
     this.#tags = new Map(pool.upstreams.map(({ name }) => [name, tagOf(`${pool.name} ${name}`)]));
     this.#names = new Map(Array.from(this.#tags, ([name, tag]) => [tag, name]));
+    for (const { name, sinceMs } of pool.upstreams)
+      if (sinceMs !== undefined) this.#sinceMs.set(tagOf(`${pool.name} ${name}`), Math.ceil(sinceMs / 1000) * 1000);
   }
 
   /** Finds the upstream that the request's cookie names. If that upstream has left the pool, only its tag is known. */
@@ -91,7 +100,7 @@ export class InsertedCookie {
     // A cookie does not show whether it was set before it had a domain. So it goes along with the app's cookies, as at a sign-in.
     const isRepeated = (isSliding && lifeMs !== null) || (domain !== undefined && appCookies.length > 0);
     if (isCurrent && !isRepeated) return null;
-    const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
+    const issuedMs = isSame && !isSliding ? old.issuedMs : Math.max(nowMs, this.#sinceMs.get(upstream) ?? 0);
     // A user who moves gets a new nonce, because the pin table may redirect the old cookie away from this endpoint.
     const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
     const value = formatPinCookie({ upstream, address, issuedMs, nonce, scope }, key);
@@ -161,7 +170,7 @@ export class InsertedCookie {
     const verified: Verified[] = [];
     for (const text of readCookie(header, prefix + this.#name)) {
       const cookie = parsePinCookie(text, this.#keys);
-      if (cookie === null) continue;
+      if (cookie === null || cookie.issuedMs < (this.#sinceMs.get(cookie.upstream) ?? 0)) continue;
       const { upstream, address, issuedMs, nonce, scope, isOldKey } = cookie;
       const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
       const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;

@@ -83,6 +83,19 @@ test('gives a canary none of the users of an earlier version of the same name', 
   expect(pinsOf({ shares: {} }).assign(visitWith({ cookie }), moment, 0).versionSlot).toBe(0);
 });
 
+test('gives a canary that is started again none of its users from before its recall, where machines share the store', () => {
+  const builds = { v1: { digest: 'a', isCanary: false }, v2: { digest: 'b', isCanary: true } };
+  const first = pinsOf({ builds, versionSlots: { v1: 0, v2: 9 } });
+  const former = visitWith({ cookie: pairOf(first.pin(visitWith(), 'v2', moment)) });
+  // All of this happens within one second, and a cookie records only whole seconds.
+  const again = pinsOf({ builds, versionSlots: { v1: 0, v2: 10 }, shares: {}, recalls: { v2: moment.nowMs + 100 } });
+  const later = { ...moment, nowMs: moment.nowMs + 200 };
+  const sealed = formatSessionId({ versionSlot: 9, placement: new Uint8Array(5), random: new Uint8Array(16) }, key);
+  expect([sealed, null].map((id) => again.assign(former, later, 0, id).versionSlot)).toEqual([0, 0]);
+  const linked = visitWith({ cookie: pairOf(again.pin(former, 'v2', later)) });
+  expect(again.assign(linked, later, 0, sealed)).toEqual({ versionSlot: 10, setCookie: null });
+});
+
 describe('a deploy', () => {
   const move = { fromVersionSlot: 3, to: 'v3' };
 

@@ -76,8 +76,13 @@ export class VersionPins {
       ...cookieValueOf(name, versionSlot, digest === undefined ? undefined : { digest, isCanary: true }),
       to,
     }));
+    const recalls = new Map(Object.entries(plan.recalls ?? {}));
     const upstreams = [
-      ...Array.from(this.#versionSlots.keys(), (name) => this.#cookieValueOf(name)),
+      ...Array.from(this.#versionSlots, ([name, versionSlot]) => ({
+        ...this.#cookieValueOf(name),
+        // A canary that is started again has the same cookie, but not the users of its earlier run.
+        sinceMs: this.isCanary(versionSlot) ? recalls.get(name) : undefined,
+      })),
       ...this.#promoted,
     ];
     const method = { kind: 'insert', cookie: versionCookie, lifeMs: null, isSliding: false, sameSite: 'lax' } as const;

@@ -79,6 +79,8 @@ export interface DesiredState {
   readonly restarts: readonly RestartRequest[];
   /** The last version slot assigned. Version slots rotate, so that session ids of a removed version are not mistaken for those of a new one. */
   readonly lastVersionSlot: number;
+  /** When the last `versionsMax` names were recalled, in milliseconds since the epoch. A later canary of such a name has new users. */
+  readonly recalls?: Readonly<Record<string, number>>;
   /** A deploy or a rollback has chosen the main version, rather than the start. */
   readonly isDeployed?: true;
   /** The release folder of the version that was rolled back last. The link may still name it. */
@@ -148,6 +150,7 @@ export function initialDesiredState(nodes: number, before: DesiredState | null):
     drained: [],
     restarts: [],
     lastVersionSlot: before?.lastVersionSlot ?? versionSlot,
+    ...(before?.recalls && { recalls: before.recalls }),
   };
 }
 

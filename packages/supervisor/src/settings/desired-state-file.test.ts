@@ -32,6 +32,7 @@ test('gives a later supervisor the state that was stored', () => {
     drained: [nodeIdAt(2)],
     restarts: [{ node: nodeIdAt(1), incarnation: 4 }],
     lastVersionSlot: 7,
+    recalls: { v3: 1_000 },
   };
   writeDesiredState(path(), desired, expect.unreachable);
   expect(JSON.parse(readFileSync(path(), 'utf8'))).toMatchObject({
@@ -48,10 +49,11 @@ test("keeps only the main version's number after a full stop, because its sessio
     ...initialDesiredState(2, null),
     versions: [v2, initialDesiredState(2, null).versions[0]],
     lastVersionSlot: 9,
+    recalls: { v3: 1_000 },
   } as DesiredState;
-  const { versions, lastVersionSlot, drained } = initialDesiredState(4, before);
+  const { versions, lastVersionSlot, drained, recalls } = initialDesiredState(4, before);
   expect(versions).toMatchObject([{ name: 'v1', versionSlot: 7, program: null, nodes: ['n1', 'n2', 'n3', 'n4'] }]);
-  expect([lastVersionSlot, drained]).toEqual([9, []]);
+  expect([lastVersionSlot, drained, recalls]).toEqual([9, [], { v3: 1_000 }]);
 });
 
 test('ignores a damaged file and impossible values', () => {

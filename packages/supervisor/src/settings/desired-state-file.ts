@@ -54,7 +54,7 @@ export function writeDesiredState(path: string, desired: DesiredState, warn: (wh
 export function readDesiredState(path: string): DesiredState | null {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return null;
-  const { versions, rollout, weights, drained, restarts, lastArm, isDeployed, withdrawn } = content as {
+  const { versions, rollout, weights, drained, restarts, lastArm, recalls, isDeployed, withdrawn } = content as {
     readonly [key in keyof DesiredState | 'lastArm']?: unknown;
   };
   if (!Array.isArray(versions) || !Array.isArray(drained) || !Array.isArray(restarts)) return null;
@@ -68,6 +68,7 @@ export function readDesiredState(path: string): DesiredState | null {
     drained: drained.flatMap(nodeOf),
     restarts: restarts.flatMap(restartOf),
     lastVersionSlot: Number.isInteger(lastArm) ? Number(lastArm) : main.versionSlot,
+    ...(recalls !== undefined && { recalls: recallsOf(recalls) }),
     ...(isDeployed === true && { isDeployed }),
     ...(typeof withdrawn === 'string' && { withdrawn }),
   };
@@ -83,6 +84,9 @@ function restartOf(value: unknown): readonly RestartRequest[] {
   const pinned = typeof folder === 'string' && { folder };
   return nodeOf(name).flatMap((node) => (typeof incarnation === 'number' ? [{ node, incarnation, ...pinned }] : []));
 }
+
+const recallsOf = (value: unknown): NonNullable<DesiredState['recalls']> =>
+  Object.fromEntries(Object.entries<number>(Object(value)).filter(([, atMs]) => Number.isFinite(atMs)));
 
 function weightsOf(value: unknown): Weights {
   const isWeight = ([node, weight]: readonly [string, unknown]) => parseNodeId(node) !== null && Number(weight) > 0;
