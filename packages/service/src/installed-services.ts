@@ -39,6 +39,8 @@ export interface Service {
   readonly folder: string;
   /** Whether it runs the release that a git hook has made, instead of `folder`. */
   readonly hasReleases: boolean;
+  /** The place of `folder` in the repository, and so in each release. Absent for the top. */
+  readonly appDir?: string;
   readonly runDir: string;
   readonly node: string;
   /** The file of the `limpet` that the service runs. */
@@ -88,8 +90,8 @@ export const realStateOf = (name: string): string => realOf(stateFolderOf(name))
 
 export const repositoryOf = (name: string): string => join(stateFolderOf(name), 'repo.git');
 
-export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases'>): string =>
-  service.hasReleases ? join(stateFolderOf(service.name), 'current') : service.folder;
+export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases' | 'appDir'>): string =>
+  service.hasReleases ? join(stateFolderOf(service.name), 'current', service.appDir ?? '') : service.folder;
 
 /** False for a service of only files or pools. */
 export const hasApp = ({ words, rest, isAppInRelease }: Omit<Service['start'], 'flags'>): boolean =>

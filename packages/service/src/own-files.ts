@@ -238,7 +238,7 @@ export class OwnFiles {
   /** A backup may lack the list. The links to `shared` still show what it had. */
   #recoverList(places: readonly string[]): readonly SharedPath[] {
     const linked = places.flatMap((place) =>
-      listLinks(place).filter((path) => isOwnLink(this.#state, join(place, path), path)),
+      listLinks(place).filter((path) => isOwnLink(this.#state, join(place, path))),
     );
     return [...(this.#plan.shared ?? []), ...linked].map((path) => ({ path, isFallback: false }));
   }

@@ -44,10 +44,10 @@ export const isAppCode = (path: string): boolean =>
 export const isInPackage = (path: string): boolean => /^node_modules\/(?!\.cache(?:\/|$))/.test(path);
 
 /** Whether `file` is Limpet's link for a shared path. It leads to `shared`, or to a release that may have newer content. */
-export function isOwnLink(state: string, file: string, path: string): boolean {
+export function isOwnLink(state: string, file: string): boolean {
   if (!statOf(file)?.isSymbolicLink()) return false;
   const [top = '', , ...rest] = relative(state, readlinkSync(file)).split('/');
-  return top === 'shared' || (['handover', 'releases'].includes(top) && rest.join('/') === path);
+  return top === 'shared' || (['handover', 'releases'].includes(top) && file.endsWith(`/${rest.join('/')}`));
 }
 
 /**
@@ -196,7 +196,7 @@ export class SharedFiles {
     const from = place === this.#places.folder ? this.asideOf(place, path) : origin;
     const present = statOf(to);
     // A file in this folder is shared already.
-    if (isOwnLink(this.#places.state, from, path) && (present !== undefined || readlinkSync(from) === to))
+    if (isOwnLink(this.#places.state, from) && (present !== undefined || readlinkSync(from) === to))
       this.#changes.remove(from);
     else if (present === undefined) {
       this.#move(from, to);

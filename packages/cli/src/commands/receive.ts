@@ -12,6 +12,7 @@ import { deployPush } from '@limpet/service/push/deploy-push';
 import { readMigration, reportMigration, waitForMigration } from '@limpet/service/push/migration';
 import { ignoreSignals, lockPushes } from '@limpet/service/push/push-lock';
 import { afterUpdate, beforeUpdate, branch, isForced, readUpdates } from '@limpet/service/push/pushed-branch';
+import { appFolderOf } from '@limpet/service/push/release-record';
 import { testRelease } from '@limpet/service/push/release-test';
 import { dropGitVariables, GitRepository } from '@limpet/service/push/repository';
 import { absentCodes, PushSite } from '@limpet/service/push/site';
@@ -29,6 +30,10 @@ export const receive: Command = {
   wordName: "the app's file in a release",
   options: [],
   flags: [
+    flag(
+      '--app-dir <path>',
+      "The app's folder in the repository. A service has its own, which limpet service install sets. Default: the top.",
+    ),
     flag(
       '--build <command>',
       "Builds the release with this shell command. Default: a frozen install with npm, pnpm, Yarn or Bun, depending on the lock file, and then the build script. The command and the script get NODE_ENV, the app's public variables, such as VITE_*, and the commit in SOURCE_VERSION.",
@@ -126,7 +131,7 @@ export const receive: Command = {
 async function readAppVariables(receive: Invocation, site: PushSite, release: string): Promise<NodeJS.ProcessEnv> {
   const flags = new Map(site.runDir === undefined ? [] : [['--run-dir', [site.runDir]]]);
   // A service's configuration file is not needed to find its cluster, and may be what this push repairs.
-  const folder = (site.service === undefined ? realOf(site.current) : null) ?? receive.folder;
+  const folder = (site.service === undefined ? realOf(appFolderOf(site.current)) : null) ?? receive.folder;
   return await readRunVariables({ ...receive, flags, folder }, release).catch((error: unknown) => {
     if (!(error instanceof LimpetError && absentCodes.includes(error.code))) throw error;
     receive.screen.out("warning: the build runs without the app's variables, because no cluster can report them.");

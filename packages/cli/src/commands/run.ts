@@ -15,6 +15,7 @@ import {
 } from '@limpet/service/installed-services';
 import { readUnitVariables, rootsFilesVariable } from '@limpet/service/jobs/unit-variables';
 import { findAccount, serviceError } from '@limpet/service/machine';
+import { appFolderOf } from '@limpet/service/push/release-record';
 import type { QueryResult } from '@limpet/supervisor';
 import { createMark, groupMarkName, ShellCommand } from '@limpet/system';
 import { hasTerminal } from '../start/run-cluster.ts';
@@ -50,9 +51,10 @@ export const run = clientCommand({
       throw error;
     });
     refuseAppFile(call, cwd);
+    const pushed = release === null ? null : appFolderOf(release);
     const command = new ShellCommand(line, {
       // A cluster that a person has started may work outside the releases.
-      cwd: release === null || isInside(cwd, release) ? cwd : release,
+      cwd: pushed === null || isInside(cwd, pushed) ? cwd : pushed,
       env: {
         ...env,
         ...Object.fromEntries(terminalNames.flatMap((one) => (one in caller ? [[one, caller[one]]] : []))),
@@ -137,7 +139,7 @@ async function planLaunch(call: Invocation, service: Service, release: string | 
     throw serviceError(`only root and the user ${userOf(service)} can run a command in ${service.name}: use sudo`);
   const texts = JSON.parse(call.environment[rootsFilesVariable] ?? '{}');
   const variables = readUnitVariables(service, account, texts);
-  const folder = realOf(release ?? workingFolderOf(service));
+  const folder = realOf(release === null ? workingFolderOf(service) : appFolderOf(release));
   if (folder === null) throw serviceError(`the app's folder ${workingFolderOf(service)} is missing`);
   // A configuration file that is a module sees the variables and the folder of this process.
   setVariables(variables);

@@ -4,6 +4,7 @@ import { findConfigFiles } from '@limpet/config';
 import { isInside } from '@limpet/service/app-files';
 import { realOf } from '@limpet/service/changes';
 import { findServiceAt, readServices, type Service } from '@limpet/service/installed-services';
+import { appFolderOf } from '@limpet/service/push/release-record';
 import type { PushSite } from '@limpet/service/push/site';
 import type { QueryResult } from '@limpet/supervisor';
 import { formatChange } from './format-events.ts';
@@ -58,7 +59,7 @@ export async function listUnapplied(
   { runDir, current, service }: PushSite,
 ): Promise<readonly string[]> {
   const flags = new Map(runDir === undefined ? [] : [['--run-dir', [runDir]]]);
-  const unapplied = await connect({ ...call, flags, folder: realOf(current) ?? current })
+  const unapplied = await connect({ ...call, flags, folder: realOf(appFolderOf(current)) ?? current })
     .then((ask) => ask('unapplied-settings', null))
     .catch(() => null);
   return unapplied === null ? [] : formatUnapplied(unapplied, service);

@@ -2,7 +2,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { AppCommand } from '@limpet/cli-base/app/app-command';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
-import { logicalFolder } from '@limpet/cli-base/app/release-link';
+import { findReleaseLink, logicalFolder } from '@limpet/cli-base/app/release-link';
 import { parseStaticFolder, planPools, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { isInside } from '@limpet/service/app-files';
@@ -31,8 +31,10 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
   const privatePaths = listPrivatePaths(request, app?.cwd ?? shell.folder);
   refuseProblems(folders.flatMap(({ folder }) => findProblem(folder, app === null ? [] : privatePaths) ?? []));
   // Without an app, moving a symlink such as `current` is the deploy. So the paths have to lead through that symlink.
+  const { release } = findReleaseLink({ file: join(shell.folder, '*'), cwd: null }, shell);
+  const { folder: real, link } = release ?? { folder: shell.folder, link: logicalFolder(shell) };
   const named = (path: string): string =>
-    app === null && isInside(path, shell.folder) ? join(logicalFolder(shell), path.slice(shell.folder.length)) : path;
+    app === null && isInside(path, real) ? join(link, path.slice(real.length)) : path;
   const served = folders.map(({ prefix, folder }) => ({ prefix, folder: named(folder) }));
   const paths = served.map(({ folder }) => folder);
   const isAlone = app === null && planPools(settings).length === 0;

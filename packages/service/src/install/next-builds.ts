@@ -62,7 +62,7 @@ function copyWithout(from: string, to: string, skipped: readonly string[], chang
 export function unshareNextOutput(places: SharedPlaces, path: string, data: readonly string[], changes: Changes): void {
   const { state, releases, current } = places;
   const home = join(state, 'shared', path);
-  const linked = releases.filter((release) => isOwnLink(state, join(release, path), path));
+  const linked = releases.filter((release) => isOwnLink(state, join(release, path)));
   // Nothing tells which release has rendered a cached page, and Next.js fills these folders again.
   const inside = pathInNextBuild(current, path) ?? '';
   const caches = linked.length > 1 ? ['cache', 'server/route-cache'] : [];

@@ -1,12 +1,12 @@
 import { delimiter, dirname, join } from 'node:path';
-import { readManifest } from '@limpet/cli-base/app/app-file';
 import { attempt } from '@limpet/core';
+import { foldersUpTo } from '../app-dir.ts';
 import { readPresent } from '../changes.ts';
-import { digestOf } from '../installed-services.ts';
+import { digestOf, stateFolderOf } from '../installed-services.ts';
 import { type Account, asUser, systemPath, tryProgramAs } from '../machine.ts';
-import { describeMissingManager, findLockFile, hasDependencies, missingLockFile } from '../push/package-manager.ts';
+import { describeMissingManager, findProject, missingLockFile } from '../push/package-manager.ts';
 import type { ServiceFile } from '../service-files.ts';
-import { type InstallContext, presentFolderOf } from './install-context.ts';
+import type { InstallContext } from './install-context.ts';
 
 /* Only a pre-receive hook can make `git push` fail. Limpet 4.0.0 and earlier have written the same text as a post-receive hook. */
 
@@ -42,15 +42,11 @@ export function placeHook(
 /** Warns if a push of the present code could not be built. */
 export function warnOfBuild({ plan, changes }: InstallContext, account: Account): void {
   if (plan.build !== undefined) return;
-  const folder = presentFolderOf(plan);
-  const [manifest, lockFile] = asUser(
-    account,
-    () => [attempt(() => readManifest(folder), null), attempt(() => findLockFile(folder), undefined)] as const,
-  );
-  if (manifest === null) return;
+  const folders = foldersUpTo(join(stateFolderOf(plan.name), 'current'), plan.appDir ?? '');
+  const { lockFile, lacksLockFile } = asUser(account, () => attempt(() => findProject(folders), null)) ?? {};
   const env = { PATH: [dirname(plan.node), systemPath].join(delimiter) };
   const has = (program: string): boolean =>
     tryProgramAs(account, ['/bin/sh', '-c', `command -v ${program}`], { cwd: '/', env }).isOk;
-  if (lockFile === undefined ? hasDependencies(manifest) : !has(lockFile.manager))
+  if (lockFile === undefined ? lacksLockFile : !has(lockFile.manager))
     changes.say(`warning: pushes will fail: ${lockFile ? describeMissingManager(lockFile) : missingLockFile}`);
 }

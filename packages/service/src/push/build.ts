@@ -1,20 +1,20 @@
 import { globSync, mkdtempSync, rmSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { readManifest } from '@limpet/cli-base/app/app-file';
+import { delimiter, join, relative } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt, LimpetError, printable } from '@limpet/core';
+import { foldersUpTo } from '../app-dir.ts';
 import { tryProgram } from '../machine.ts';
 import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,
   describeOtherVersion,
-  findLockFile,
+  findProject,
   frozenInstallOf,
-  hasDependencies,
   type LockFile,
   missingLockFile,
 } from './package-manager.ts';
+import { appFolderOf } from './release-record.ts';
 import type { PushSite } from './site.ts';
 
 /** What the flags of the hook say about the build. */
@@ -83,38 +83,38 @@ function removeTemporaryFolders({ folder }: PushSite): void {
 async function runOwnBuild(request: Build, release: string, files: readonly string[], line: string) {
   const app = prepareBuild(request, await readVariables(request, release), [line, ...files]);
   // The command may install these programs itself.
-  const PATH = joinPaths(join(release, 'node_modules/.bin'), app.PATH, process.env.PATH);
+  const programs = foldersUpTo(release, request.site.appDir).map((folder) => join(folder, 'node_modules/.bin'));
+  const PATH = joinPaths(...programs, app.PATH, process.env.PATH);
   request.say(`Building with: ${line}`);
-  return runStep(request, release, ['/bin/sh', '-c', line], { ...app, PATH });
+  return runStep(request, appFolderOf(release), ['/bin/sh', '-c', line], { ...app, PATH });
 }
 
 async function buildPackage(request: Build, release: string, files: readonly string[]) {
-  const manifest = readManifest(release);
-  if (manifest === null) return null;
-  const lockFile = findLockFile(release);
-  if (lockFile === undefined && hasDependencies(manifest)) return missingLockFile;
-  const script = manifest.scripts?.build;
-  const variables =
-    typeof script === 'string' || namesVariable(request.build.buildEnv) ? await readVariables(request, release) : null;
+  const { lockFile, lacksLockFile, script } = findProject(foldersUpTo(release, request.site.appDir));
+  if (lacksLockFile) return missingLockFile;
+  const needsVariables = script !== undefined || (lockFile !== undefined && namesVariable(request.build.buildEnv));
+  const variables = needsVariables ? await readVariables(request, release) : null;
   const failure = lockFile === undefined ? null : installPackages(request, release, lockFile, variables?.install);
-  if (failure !== null) return failure;
-  if (typeof script !== 'string' || variables === null) return null;
-  const app = prepareBuild(request, variables, [script, ...files]);
+  if (failure !== null || script === undefined || variables === null) return failure;
+  const app = prepareBuild(request, variables, [script.line, ...files]);
   const command = [lockFile?.manager ?? 'npm', 'run', 'build'];
-  request.say(`Building with: ${formatCommand(command)}`);
+  request.say(`Building with: ${formatCommand(command)}${describePlace(request, release, script.folder)}`);
   // The script needs the same Node and the same package manager as the install.
-  return runStep(request, release, command, { ...app, PATH: joinPaths(process.env.PATH, app.PATH) });
+  return runStep(request, script.folder, command, { ...app, PATH: joinPaths(process.env.PATH, app.PATH) });
 }
 
-function installPackages(request: Build, folder: string, lockFile: LockFile, env: NodeJS.ProcessEnv = {}) {
+const describePlace = ({ site }: Build, release: string, folder: string): string =>
+  site.appDir === '' ? '' : ` (in ${relative(release, folder) || "the repository's top folder"})`;
+
+function installPackages(request: Build, release: string, lockFile: LockFile, env: NodeJS.ProcessEnv = {}) {
   const { site, say } = request;
-  const { manager, choice } = lockFile;
+  const { folder, manager, choice } = lockFile;
   if (choice !== undefined) say(choice);
   const ask = (...words: readonly string[]) => site.run(folder, words, { env, stdio: ['ignore', 'pipe', 'ignore'] });
   if (ask('/bin/sh', '-c', `command -v ${manager}`).status !== 0) return describeMissingManager(lockFile);
   const askVersion = () => /^\d+\.\d+\.\d+/m.exec(String(ask(manager, '--version').stdout))?.[0];
   const install = frozenInstallOf(manager, askVersion);
-  say(`Installing with: ${formatCommand(install)}`);
+  say(`Installing with: ${formatCommand(install)}${describePlace(request, release, folder)}`);
   // With NODE_ENV=production, some package managers skip the development dependencies.
   const failure = runStep(request, folder, install, { ...env, NODE_ENV: undefined });
   if (failure === null) return null;
@@ -124,14 +124,9 @@ function installPackages(request: Build, folder: string, lockFile: LockFile, env
   return `${failure}. ${advice}`;
 }
 
-function runStep(
-  { site, commit, temporary }: Build,
-  release: string,
-  words: readonly string[],
-  env: NodeJS.ProcessEnv,
-) {
-  const { status, error } = site.run(release, words, {
-    env: { ...env, PWD: release, TMPDIR: temporary, SOURCE_VERSION: commit },
+function runStep({ site, commit, temporary }: Build, folder: string, words: readonly string[], env: NodeJS.ProcessEnv) {
+  const { status, error } = site.run(folder, words, {
+    env: { ...env, PWD: folder, TMPDIR: temporary, SOURCE_VERSION: commit },
   });
   return status === 0 ? null : `the build has failed${error === undefined ? '' : ` (${error.message})`}`;
 }

@@ -8,7 +8,16 @@ import { formatInstall } from '../own-files.ts';
 import { isAppCode, isListable, readSharedList, sharedListOf } from '../shared-files.ts';
 import { type FoundData, findData, type NextRelease } from './find-data.ts';
 import { LeaveList } from './leave-list.ts';
-import { isInUse, listReleases, readRecord, recordNamed } from './release-record.ts';
+import {
+  appDirOf,
+  appFolderOf,
+  fromAppDir,
+  isInUse,
+  isOutsideApp,
+  listReleases,
+  readRecord,
+  recordNamed,
+} from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 import type { PushSite } from './site.ts';
 
@@ -18,7 +27,7 @@ export interface ReleaseChange {
   readonly repository: GitRepository;
   /** Of the release that is to serve. The first release of a service has none. */
   readonly commit: string | undefined;
-  /** The app's file in a release. */
+  /** The app's file, relative to its folder in a release. */
   readonly app: string;
   /** The data that the new release may do without. */
   readonly left: readonly string[];
@@ -42,7 +51,10 @@ export class DataCheck {
   constructor(change: ReleaseChange, folder: string, replaced: string | null) {
     this.#change = change;
     const { site, repository, commit, left } = change;
-    this.#next = { folder, replaced, pushed: new Set(commit === undefined ? [] : repository.listFiles(commit)) };
+    // A push makes its release only later.
+    const appDir = realOf(folder) === null ? site.appDir : appDirOf(folder);
+    const pushed = (commit === undefined ? [] : repository.listFiles(commit)).map((path) => fromAppDir(appDir, path));
+    this.#next = { folder, replaced, pushed: new Set(pushed) };
     this.#leaveList = new LeaveList(site.folder, left);
   }
 
@@ -54,7 +66,9 @@ export class DataCheck {
     const known = this.#idle.get(old);
     if (known !== undefined) return known;
     const isIdle = old !== next.replaced && !isInUse(old);
-    const found = findData(old, next, this.#change.repository, (path) => this.#leaveList.covers(old, path));
+    const found = findData(old, next, this.#change.repository, (path) =>
+      this.#leaveList.covers(appFolderOf(old), path),
+    );
     if (isIdle) this.#idle.set(old, found);
     return found;
   }
@@ -87,7 +101,7 @@ export class DataCheck {
     const losses = releases.map((old) => ({ old, ...this.#search(old).data })).filter(({ files }) => files.length > 0);
     if (losses.length === 0) return [];
     for (const { old, names } of losses) {
-      say(`${subject} would lack or reset this data of ${old}:`);
+      say(`${subject} would lack or reset this data of ${appFolderOf(old)}:`);
       for (const name of names) say(`  ${printable(name)}`);
     }
     const places = [...new Set(losses.flatMap((one) => one.places))];
@@ -108,7 +122,12 @@ export class DataCheck {
       );
     if (unlistable.length > 0)
       say(`Releases cannot share ${formatNames(unlistable)} under that name. To keep it, rename it.`);
-    const paths = places.filter((path) => !code.includes(path) && !unlistable.includes(path));
+    const outside = places.filter(isOutsideApp);
+    if (outside.length > 0)
+      say(
+        `Releases cannot share ${formatNames(outside)}, which is outside the app's folder. To keep it, move it into that folder, and make the app write there.`,
+      );
+    const paths = places.filter((path) => ![...code, ...unlistable, ...outside].includes(path));
     if (paths.length === 0) return;
     say(
       service === undefined
@@ -117,7 +136,9 @@ export class DataCheck {
     );
     const serving = realOf(site.current);
     const withdrawn = [...this.#idle].filter(([old]) => old !== serving).flatMap(([, { data }]) => data.places);
-    const doubled = paths.filter((path) => withdrawn.includes(path) && realOf(join(site.current, path)) !== null);
+    const doubled = paths.filter(
+      (path) => withdrawn.includes(path) && realOf(join(appFolderOf(site.current), path)) !== null,
+    );
     if (doubled.length > 0)
       say(
         `The release that serves has its own ${formatNames(doubled)}. Where two files differ, it keeps its own, and the other goes to ${join(folder, 'left')} for you to merge.`,
@@ -133,11 +154,11 @@ export class DataCheck {
   #report(old: string, { data, others }: FoundData): boolean {
     const { say } = this.#change;
     if (others.files.length > 0) {
-      say(`These files stay in ${old}, and are not carried over: ${formatNames(others.names)}`);
+      say(`These files stay in ${appFolderOf(old)}, and are not carried over: ${formatNames(others.names)}`);
       recordNamed(old, others.files);
     }
     if (data.files.length === 0) return false;
-    say(`warning: during the deploy, the app has written ${formatNames(data.names)} in ${old}.`);
+    say(`warning: during the deploy, the app has written ${formatNames(data.names)} in ${appFolderOf(old)}.`);
     this.#adviseKeeping(data.places);
     return true;
   }

@@ -6,13 +6,23 @@ import { realOf, statOf } from '../changes.ts';
 import { findDatabaseOrUploads } from '../file-kinds.ts';
 import { sharedListOf } from '../shared-files.ts';
 import { type BuildRequest, buildRelease } from './build.ts';
-import { checkOut } from './check-out.ts';
+import { checkOut, suggestAppDir } from './check-out.ts';
 import { formatNames, type ReleaseChange } from './data-check.ts';
 import { groupFiles } from './find-data.ts';
 import { migrate } from './migration.ts';
 import { finishEarlierPush, PendingPush } from './pending-push.ts';
 import { namesNoApp, readDeployWords, warnOfIgnoredApp } from './release-app.ts';
-import { isInUse, isLinkToShared, listFiles, readRecord, recordMade, recordNamed } from './release-record.ts';
+import {
+  appFolderOf,
+  isInUse,
+  isLinkToShared,
+  listAppPaths,
+  listFiles,
+  readRecord,
+  recordAppDir,
+  recordMade,
+  recordNamed,
+} from './release-record.ts';
 import type { SharedLinks } from './shared-links.ts';
 import type { DeployRelease } from './site.ts';
 
@@ -77,6 +87,7 @@ export async function deployPush(push: Push): Promise<boolean> {
   try {
     pending.begin();
     mkdirSync(release, { recursive: true });
+    recordAppDir(release, site.appDir);
     if (!(await checkOut(push, release))) return false;
     links = pending.openLinks(listFiles(release));
     const unpacked = { ...push, release, pending, links };
@@ -135,20 +146,24 @@ function recordBuild({ release }: UnpackedPush): boolean {
 /** A deploy reads less of a release than the next start does. */
 async function checkStart(push: UnpackedPush): Promise<boolean> {
   const { site, release, appWords, say } = push;
+  const refuseStart = (why: string): false => {
+    refuse(push, why);
+    suggestAppDir(push, release);
+    return false;
+  };
   if (statOf(site.limpetIn(release).file) === undefined) {
     const otherWay =
       site.service === undefined
         ? ''
         : ` To use the machine's Limpet instead, run npm uninstall limpet in ${site.service.folder}, and then limpet service install.`;
-    return refuse(push, `the release has no Limpet. Add it to the dependencies in package.json.${otherWay}`);
+    return refuseStart(`the release has no Limpet. Add it to the dependencies in package.json.${otherWay}`);
   }
   const ignoredApp = await warnOfIgnoredApp(appWords, release, site);
   if (ignoredApp !== null) say(ignoredApp);
   const start = site.checkStart(release);
   if (start === 'warns') return refuse(push, 'the _headers file has the problems above. Fix them, and push again');
   if (start === 'fails')
-    return refuse(
-      push,
+    return refuseStart(
       'Limpet could not start in this release. Push what it lacks, or name that with limpet service install --shared <path>',
     );
   if (!site.hasOnlyFiles && (await readDeployWords(appWords, release, site.service)) === null)
@@ -164,10 +179,10 @@ function checkData({ pending, pushWords }: UnpackedPush): boolean {
 async function runMigration(push: UnpackedPush): Promise<boolean> {
   const { site, release, migration, say } = push;
   if (migration === undefined) return true;
-  const shared = listFiles(release).filter((path) => isLinkToShared(release, path));
+  const shared = listAppPaths(release).filter((path) => isLinkToShared(release, path));
   if (!(await migrate(site, release, migration, say))) return false;
   // Such a copy lacks what users write meanwhile, and the shared file lacks the migration.
-  const replaced = shared.filter((path) => statOf(join(release, path)) && !isLinkToShared(release, path));
+  const replaced = shared.filter((path) => statOf(join(appFolderOf(release), path)) && !isLinkToShared(release, path));
   if (replaced.length > 0)
     return refuse(
       push,
@@ -188,15 +203,16 @@ async function runTest(push: UnpackedPush): Promise<boolean> {
 /** Otherwise a test's own reports, or a migration's dump of the schema, would stop each next push. */
 function nameWritten({ release, say }: UnpackedPush, step: 'migration' | 'test'): void {
   const records = [readRecord('made', release), readRecord('named', release)];
-  const written = listFiles(release).filter(
+  const folder = appFolderOf(release);
+  const written = listAppPaths(release).filter(
     (path) =>
       !records.some((one) => one?.isUnchanged(path)) &&
       !isLinkToShared(release, path) &&
-      findDatabaseOrUploads(release, path) === null,
+      findDatabaseOrUploads(folder, path) === null,
   );
   if (written.length === 0) return;
   recordNamed(release, written);
-  const names = formatNames(groupFiles(release, written, []).names);
+  const names = formatNames(groupFiles(folder, written, []).names);
   say(`These files were written during the ${step}. Unless they change, the next push leaves them behind: ${names}`);
 }
 

@@ -17,7 +17,17 @@ import {
 import { isNextFile } from '../next-output.ts';
 import { isSameFile } from '../shared-files.ts';
 import { isSuperseded } from './handover.ts';
-import { commitOf, isLinkToShared, type ReleaseRecord, readRecord } from './release-record.ts';
+import {
+  appDirOf,
+  appFolderOf,
+  asAppPaths,
+  commitOf,
+  fromAppDir,
+  isLinkToShared,
+  isOutsideApp,
+  type ReleaseRecord,
+  readRecord,
+} from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 
 /* Finds what the app has created or changed in a release, and the next release would lack or reset. */
@@ -34,7 +44,7 @@ const namedFilesMax = 8;
 /** The release that a push has made. */
 export interface NextRelease {
   readonly folder: string;
-  /** The files of its commit. */
+  /** The files of its commit, relative to the app's folder. */
   readonly pushed: ReadonlySet<string>;
   /** The release whose place it takes. */
   readonly replaced: string | null;
@@ -78,7 +88,7 @@ export function groupFiles(release: string, files: readonly string[], code: read
     !withSource.has(folder) &&
     (plainUploadsPattern.test(basename(folder)) || (byFolder.get(folder)?.length ?? 0) >= folderFilesMin);
   const isWhole = (folder: string): boolean =>
-    !isOutputFolder(basename(folder)) && (!withCode.has(folder) || isFilled(folder));
+    basename(folder) !== '..' && !isOutputFolder(basename(folder)) && (!withCode.has(folder) || isFilled(folder));
   const groups = Map.groupBy(mains, (path) => foldersAbove(path).findLast(isWhole) ?? path);
   const names = [...groups].flatMap(([place, paths]) =>
     paths.length > namedFilesMax ? `${place} (${paths.length} files)` : paths,
@@ -100,7 +110,10 @@ type FileKind = keyof FoundData | 'code' | 'safe';
 
 /** A release in which the app may have run. */
 class UsedRelease {
+  readonly #release: string;
+  /** The app's folders in this release and in the next. */
   readonly #folder: string;
+  readonly #nextFolder: string;
   readonly #next: NextRelease;
   readonly #repository: GitRepository;
   readonly #made: ReleaseRecord | null;
@@ -110,31 +123,32 @@ class UsedRelease {
   readonly #commit: string | undefined;
   readonly #tracked: ReadonlySet<string>;
 
-  constructor(folder: string, next: NextRelease, repository: GitRepository) {
-    [this.#folder, this.#next, this.#repository] = [folder, next, repository];
-    [this.#made, this.#named] = [readRecord('made', folder), readRecord('named', folder)];
-    this.#isUnchanged = this.#made?.isUnchanged ?? guessUnchanged(folder);
-    this.#commit = commitOf(folder);
-    this.#tracked = new Set(this.#commit === undefined ? [] : repository.listFiles(this.#commit));
+  constructor(release: string, next: NextRelease, repository: GitRepository) {
+    [this.#release, this.#next, this.#repository] = [release, next, repository];
+    [this.#folder, this.#nextFolder] = [appFolderOf(release), appFolderOf(next.folder)];
+    [this.#made, this.#named] = [readRecord('made', release), readRecord('named', release)];
+    this.#isUnchanged = this.#made?.isUnchanged ?? guessUnchanged(this.#folder);
+    this.#commit = commitOf(release);
+    this.#tracked = new Set(this.#commit === undefined ? [] : asAppPaths(release, repository.listFiles(this.#commit)));
   }
 
   classify(path: string, isLink: boolean): FileKind {
     if (this.#named?.isUnchanged(path)) return 'safe';
-    if (isLink && isLinkToShared(this.#folder, path)) return this.#isNoLongerShared(path) ? 'data' : 'safe';
+    if (isLink && isLinkToShared(this.#release, path)) return this.#isNoLongerShared(path) ? 'data' : 'safe';
     const isNew = !this.#isUnchanged(path);
-    if (!isNew && (this.#commit !== undefined || isInPackages(path))) return 'code';
+    if (!isNew && (this.#commit !== undefined || isInPackages(path) || isOutsideApp(path))) return 'code';
     if (isNextFile(this.#folder, path)) return isNew ? 'others' : 'code';
-    const [file, next] = [join(this.#folder, path), realOf(join(this.#next.folder, path))];
+    const [file, next] = [join(this.#folder, path), realOf(join(this.#nextFolder, path))];
     if (isLink) return isNew ? this.#classifyLink(path, next) : 'code';
     const stat = statOf(file);
     // Sockets and pipes have no content, and SQLite makes its index of a journal again.
     if (stat?.isFile() === false || (path.endsWith('-shm') && mainFileOf(this.#folder, path) !== path)) return 'safe';
     if (next === file || (next !== null && isSameFile(file, next))) return 'safe';
-    if (this.#folder !== this.#next.replaced && isSuperseded(this.#folder, path, this.#next.folder)) return 'others';
+    if (this.#release !== this.#next.replaced && isSuperseded(this.#release, path, this.#next.folder)) return 'others';
     if (this.#commit !== undefined && this.#tracked.has(path)) {
-      if (this.#repository.isAsIn(this.#commit, path, file)) return 'code';
+      if (this.#repository.isAsIn(this.#commit, join(appDirOf(this.#release), path), file)) return 'code';
       // The owner has committed the app's change, and may have edited the file since.
-      return this.#folder !== this.#next.replaced && this.#repository.hasContent(file) ? 'others' : 'data';
+      return this.#release !== this.#next.replaced && this.#repository.hasContent(file) ? 'others' : 'data';
     }
     if (!isNew) return this.#classifyCopied(path, next);
     return stat?.size === 0 && !this.#next.pushed.has(path) ? 'others' : this.#classifyWritten(path, next);
@@ -142,14 +156,14 @@ class UsedRelease {
 
   /** The list of shared paths has lost a line, or was not restored. */
   #isNoLongerShared(path: string): boolean {
-    const isInUse = this.#folder === this.#next.replaced && realOf(join(this.#folder, path)) !== null;
-    return isInUse && statOf(join(this.#next.folder, path)) === undefined;
+    const isInUse = this.#release === this.#next.replaced && realOf(join(this.#folder, path)) !== null;
+    return isInUse && statOf(join(this.#nextFolder, path)) === undefined;
   }
 
   #classifyLink(path: string, next: string | null): FileKind {
     const target = realOf(join(this.#folder, path));
     if (target !== null && target === next) return 'safe';
-    return target !== null && next === null && !isInside(target, this.#folder) && !looksDisposable(path)
+    return target !== null && next === null && !isInside(target, this.#release) && !looksDisposable(path)
       ? 'data'
       : 'others';
   }
@@ -188,11 +202,13 @@ export function findData(
 ): FoundData {
   const used = new UsedRelease(old, next, repository);
   const found: Record<FileKind, string[]> = { data: [], others: [], code: [...next.pushed], safe: [] };
-  walk(old, (path, isFolder, isLink) => {
-    if (isFolder) return !limpetFolderPattern.test(basename(path));
+  const [appDir, folder] = [appDirOf(old), appFolderOf(old)];
+  walk(old, (entry, isFolder, isLink) => {
+    if (isFolder) return !limpetFolderPattern.test(basename(entry));
+    const path = fromAppDir(appDir, entry);
     const kind = used.classify(path, isLink);
-    found[kind === 'data' && isLeft(mainFileOf(old, path)) ? 'others' : kind].push(path);
+    found[kind === 'data' && isLeft(mainFileOf(folder, path)) ? 'others' : kind].push(path);
     return false;
   });
-  return { data: groupFiles(old, found.data, found.code), others: groupFiles(old, found.others, found.code) };
+  return { data: groupFiles(folder, found.data, found.code), others: groupFiles(folder, found.others, found.code) };
 }

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { hasLinkAbove } from '../app-files.ts';
 import { draftOf, pointLink, realOf, statOf } from '../changes.ts';
 import { isSqlite } from '../file-kinds.ts';
-import { besideRelease, isLinkToShared, listReleases, readRecord, siteOf } from './release-record.ts';
+import { appFolderOf, besideRelease, isLinkToShared, listReleases, readRecord, siteOf } from './release-record.ts';
 
 /*
  * An app that saves a shared file by renaming a new one over it replaces the link in its release, so the newest content is there and not
@@ -11,6 +11,8 @@ import { besideRelease, isLinkToShared, listReleases, readRecord, siteOf } from 
  * one more link, `handover/<release>`, which leads to the old release until the new one serves, and to `shared` from then on. The push
  * switches that link, and not the one in the release, which the new version may be replacing just then.
  */
+
+const fileIn = (release: string, path: string): string => join(appFolderOf(release), path);
 
 /** Passes the newest content of the shared files from the release that serves to the next one. */
 export class Handover {
@@ -32,7 +34,7 @@ export class Handover {
     if (replaced !== null && this.#canPass(path, replaced)) {
       if (this.paths.size === 0) {
         mkdirSync(dirname(this.#link), { recursive: true });
-        pointLink(this.#link, replaced);
+        pointLink(this.#link, appFolderOf(replaced));
       }
       this.paths.add(path);
     }
@@ -42,8 +44,8 @@ export class Handover {
   /** Whether the new release has to reach this path through the replaced one, which has or will get its newest content. */
   #canPass(path: string, replaced: string): boolean {
     const home = join(this.#shared, path);
-    const used = realOf(join(replaced, path));
-    const isSharedAsFolder = statOf(home)?.isFile() === false || hasLinkAbove(replaced, path);
+    const used = realOf(fileIn(replaced, path));
+    const isSharedAsFolder = statOf(home)?.isFile() === false || hasLinkAbove(appFolderOf(replaced), path);
     if (isSharedAsFolder) return false;
     if (used === null) return isYetToBeWritten(replaced, path, home);
     return isMovable(used) && (used === realOf(home) || isSavedInRelease(used, path, home, siteOf(replaced)));
@@ -53,13 +55,13 @@ export class Handover {
   complete(): void {
     const [replaced, paths] = [this.#replaced, [...this.paths]];
     if (replaced === null || paths.length === 0) return;
-    const files = paths.map((path) => ({ path, home: join(this.#shared, path), used: realOf(join(replaced, path)) }));
+    const files = paths.map((path) => ({ path, home: join(this.#shared, path), used: realOf(fileIn(replaced, path)) }));
     for (const { home, used } of files) if (used !== null && used !== realOf(home)) replaceWith(used, home);
     pointLink(this.#link, this.#shared);
     for (const release of listReleases(siteOf(replaced)).filter((one) => one !== this.#release))
       for (const { path, used } of files)
-        if (join(release, path) === used || isLinkToShared(release, path))
-          pointLink(join(release, path), join(this.#release, path));
+        if (fileIn(release, path) === used || isLinkToShared(release, path))
+          pointLink(fileIn(release, path), fileIn(this.#release, path));
   }
 }
 
@@ -72,7 +74,7 @@ const isMovable = (file: string): boolean => statOf(file)?.isFile() === true && 
 
 /** Whether the app has saved `file` in one of the site's releases, no earlier than `home` was written. */
 function isSavedInRelease(file: string, path: string, home: string, site: string): boolean {
-  const holder = listReleases(site).find((release) => join(release, path) === file);
+  const holder = listReleases(site).find((release) => fileIn(release, path) === file);
   const isWritten = holder !== undefined && !readRecord('made', holder)?.isUnchanged(path);
   return isWritten && modifiedMsOf(file) >= modifiedMsOf(home);
 }
@@ -81,7 +83,7 @@ const modifiedMsOf = (file: string): number => statOf(file)?.mtimeMs ?? 0;
 
 /** Whether the file of a release that was rolled back is only an earlier state of `newest`, because the release before it has gone on from there. */
 export function isSuperseded(release: string, path: string, next: string): boolean {
-  const [own, newest] = [statOf(join(release, path)), realOf(join(next, path))];
+  const [own, newest] = [statOf(fileIn(release, path)), realOf(fileIn(next, path))];
   // No release has followed one whose deploy has failed.
   const wasFollowed = realOf(besideRelease('handover', release)) === realOf(join(siteOf(release), 'shared'));
   if (own === undefined || newest === null || !wasFollowed || !isLinkToShared(next, path)) return false;

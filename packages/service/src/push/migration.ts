@@ -5,7 +5,7 @@ import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt } from '@limpet/core';
 import { createMark, openDescriptor, ProcessGroup, ShellCommand } from '@limpet/system';
-import { besideRelease } from './release-record.ts';
+import { appFolderOf, besideRelease } from './release-record.ts';
 import type { PushSite } from './site.ts';
 
 /*
@@ -71,8 +71,8 @@ export async function migrate(site: PushSite, release: string, line: string, say
   // What the command leaves behind, such as the daemon of Nx, is no migration. The hook may be gone by then, so the shell clears the mark.
   const script = `${formatCommand(['/bin/sh', '-c', line])}; code=$?; true >${formatCommand([markFileOf(site)])}; exit $code`;
   const command = new ShellCommand(`exec ${formatCommand([file, 'run', '--release', release, '--', script])}`, {
-    cwd: release,
-    env: { ...site.variablesIn(release), ...env },
+    cwd: appFolderOf(release),
+    env: { ...site.variablesIn(appFolderOf(release)), ...env },
     mark,
     stdio: ['ignore', log.fd, log.fd],
   });

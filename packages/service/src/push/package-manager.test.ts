@@ -1,14 +1,15 @@
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { describeMissingManager, describeOtherVersion, findLockFile, type LockFile } from './package-manager.ts';
+import { foldersUpTo } from '../app-dir.ts';
+import { describeMissingManager, describeOtherVersion, findProject, type LockFile } from './package-manager.ts';
 
 function lockFileOf(manifest: object, files: Readonly<Record<string, string>>): LockFile {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'limpet-'));
   for (const [name, text] of Object.entries({ ...files, 'package.json': JSON.stringify(manifest) }))
     writeFileSync(join(folder.path, name), text);
-  return findLockFile(folder.path) ?? expect.unreachable();
+  return findProject([folder.path]).lockFile ?? expect.unreachable();
 }
 
 describe('the lock file of a project', () => {
@@ -26,6 +27,25 @@ describe('the lock file of a project', () => {
 
   test('needs no explanation if it is the only one', () => {
     expect(lockFileOf({}, { 'bun.lockb': '' })).toMatchObject({ manager: 'bun', choice: undefined });
+  });
+});
+
+describe('the project of an app in a subfolder', () => {
+  const [plain, built] = [JSON.stringify({ dependencies: { a: '1' } }), JSON.stringify({ scripts: { build: 'b' } })];
+  const workspace = { 'package.json': built, 'pnpm-lock.yaml': '' };
+
+  test.each([
+    [{ ...workspace, 'apps/api/package.json': built }, '', 'apps/api'],
+    [{ ...workspace, 'apps/api/package.json': plain }, '', ''],
+    [{ ...workspace, 'apps/api/package.json': plain, 'apps/api/yarn.lock': '' }, 'apps/api', undefined],
+    [{ 'package.json': built, 'apps/api/main.py': '' }, undefined, undefined],
+  ])('with %j is installed in "%s" and built in "%s"', (files, installed, builtIn) => {
+    using top = mkdtempDisposableSync(join(tmpdir(), 'limpet-'));
+    mkdirSync(join(top.path, 'apps/api'), { recursive: true });
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(top.path, name), text);
+    const { lockFile, script, lacksLockFile } = findProject(foldersUpTo(top.path, 'apps/api'));
+    const places = [lockFile, script].map((one) => one && relative(top.path, one.folder));
+    expect([...places, lacksLockFile]).toEqual([installed, builtIn, false]);
   });
 });
 

@@ -15,6 +15,7 @@ const lockFiles: Readonly<Record<string, PackageManager>> = {
 };
 
 export interface LockFile {
+  readonly folder: string;
   readonly name: string;
   readonly manager: PackageManager;
   /** The version of the manager that the project needs, or its first numbers. Undefined if any may do. */
@@ -23,8 +24,35 @@ export interface LockFile {
   readonly choice: string | undefined;
 }
 
+/** What a push installs and builds. */
+interface Project {
+  readonly lockFile: LockFile | undefined;
+  readonly lacksLockFile: boolean;
+  readonly script: { readonly folder: string; readonly line: string } | undefined;
+}
+
+/**
+ * `folders` are the app's folder and those above it in the repository. The nearest lock file counts, and the nearest build script up to
+ * that file. Throws LIMPET_APP_FILE if a package.json is damaged.
+ */
+export function findProject(folders: readonly string[]): Project {
+  const lockFile = folders
+    .values()
+    .filter((folder) => readManifest(folder) !== null)
+    .map(findLockFile)
+    .find(Boolean);
+  const packages = folders
+    .slice(0, lockFile === undefined ? 1 : folders.indexOf(lockFile.folder) + 1)
+    .map((folder) => ({ folder, manifest: readManifest(folder) ?? {} }));
+  const [script] = packages.flatMap(({ folder, manifest: { scripts } }) =>
+    typeof scripts?.build === 'string' ? { folder, line: scripts.build } : [],
+  );
+  const lacksLockFile = lockFile === undefined && packages.some(({ manifest }) => hasDependencies(manifest));
+  return { lockFile, lacksLockFile, script };
+}
+
 /** Throws LIMPET_APP_FILE if the folder's package.json is damaged. */
-export function findLockFile(folder: string): LockFile | undefined {
+function findLockFile(folder: string): LockFile | undefined {
   const present = Object.entries(lockFiles).filter(([name]) => existsSync(join(folder, name)));
   if (present[0] === undefined) return undefined;
   const named = readNamedManager(readManifest(folder));
@@ -38,7 +66,7 @@ export function findLockFile(folder: string): LockFile | undefined {
   else if (others !== '' && isNamed) choice = `Using ${name} and not ${others}, because package.json names ${manager}.`;
   else if (others !== '')
     choice = `Using ${name} and not ${others}. To choose another, set packageManager in package.json.`;
-  return { name, manager, version, choice };
+  return { folder, name, manager, version, choice };
 }
 
 /** A message prints the version in a command for root, so it has only digits and dots. */
@@ -64,7 +92,7 @@ function findVersionOfFormat(manager: PackageManager, file: string): string | un
 }
 
 /** Without dependencies there is nothing to install, so a project needs no lock file. */
-export const hasDependencies = (manifest: PackageManifest): boolean =>
+const hasDependencies = (manifest: PackageManifest): boolean =>
   Object.entries(manifest).some(
     ([key, value]) => /^(?:\w*[dD]ependencies|workspaces)$/.test(key) && Object.keys(value ?? {}).length > 0,
   );

@@ -11,7 +11,7 @@ import { hasMigrated, staysMigrated } from './migration.ts';
 import { finishEarlierPush } from './pending-push.ts';
 import { ignoreSignals, lockPushes } from './push-lock.ts';
 import { namesNoApp, readDeployWords } from './release-app.ts';
-import { commitOf } from './release-record.ts';
+import { appDirOf, appFolderOf, commitOf } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 import { SharedLinks } from './shared-links.ts';
 import type { DeployRelease } from './site.ts';
@@ -75,7 +75,11 @@ async function restore(
   }
 
   const withdrawn = serving ?? current;
-  const app = status?.appFile ? relative(withdrawn, status.appFile) : (site.service?.start.words[0] ?? '');
+  if (appDirOf(previous) !== appDirOf(withdrawn))
+    throw refusal(
+      `${basename(previous)} is from before the change of --app-dir. Push the commit that you want to serve`,
+    );
+  const app = status?.appFile ? relative(appFolderOf(withdrawn), status.appFile) : (site.service?.start.words[0] ?? '');
   const change = { ...request, app, commit: commitOf(previous) };
   // For a service, the install has linked into all releases whatever has become shared since.
   if (site.service === undefined)

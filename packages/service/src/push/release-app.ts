@@ -1,6 +1,7 @@
 import { readConfiguredApp } from '@limpet/cli-base/line/flag-values';
 import { printable } from '@limpet/core';
 import type { Service } from '../installed-services.ts';
+import { appFolderOf } from './release-record.ts';
 
 export const namesNoApp = 'has no configuration file with an "app", such as app: server.js in limpet.config.yaml';
 
@@ -19,7 +20,7 @@ export async function readDeployWords(
 ): Promise<readonly string[] | null> {
   if (given.length > 0 && given[0] !== '--') return given;
   const flags = configFlagsOf(service);
-  const app = await readConfiguredApp({ flags, folder: release });
+  const app = await readConfiguredApp({ flags, folder: appFolderOf(release) });
   return app === undefined ? null : [app, ...[...flags].map(([flag, [file]]) => `${flag}=${file}`), ...given];
 }
 
@@ -30,7 +31,8 @@ export async function warnOfIgnoredApp(
   { current, service }: { readonly current: string; readonly service: Service | undefined },
 ): Promise<string | null> {
   if (named === '--') return null;
-  const read = (folder: string) => readConfiguredApp({ flags: configFlagsOf(service), folder }).catch(() => undefined);
+  const read = (one: string) =>
+    readConfiguredApp({ flags: configFlagsOf(service), folder: appFolderOf(one) }).catch(() => undefined);
   const [before, pushed] = [await read(current), await read(release)];
   if (pushed === undefined || pushed === before || pushed === named) return null;
   const remedy =

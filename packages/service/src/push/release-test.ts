@@ -18,7 +18,7 @@ export async function testRelease(
   }
   const call = site.callIn(release);
   const { environment } = call;
-  const runner = startRunner(command, false, { cwd: release, env: environment }).on('error', () => {});
+  const runner = startRunner(command, false, { cwd: call.folder, env: environment }).on('error', () => {});
   for (const signal of endSignals) process.once(signal, () => runner.destroy());
   try {
     const fresh = await readVersion(call, call.words[0] ?? (await readConfiguredApp(call)), null);

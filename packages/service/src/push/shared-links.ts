@@ -4,7 +4,15 @@ import { hasLinkAbove, isInside, sqliteEndings } from '../app-files.ts';
 import { Changes, draftOf, realOf, statOf } from '../changes.ts';
 import { holdsCode, isSameFile, readSharedList } from '../shared-files.ts';
 import type { Handover } from './handover.ts';
-import { isLinkToShared, listFiles, pendingFolderOf, siteOf } from './release-record.ts';
+import {
+  appDirOf,
+  appFolderOf,
+  asAppPaths,
+  isLinkToShared,
+  listFiles,
+  pendingFolderOf,
+  siteOf,
+} from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 
 /** Until its end, a push keeps the pushed files that it has `added` to `shared`, and its `updates` of an earlier push's files there. */
@@ -34,6 +42,8 @@ export function withdrawAdded(site: string): void {
 export class SharedLinks {
   readonly #site: string;
   readonly #release: string;
+  /** The app's folder in the release. */
+  readonly #folder: string;
   readonly #repository: GitRepository;
   /** Null: every line of `shared.txt` counts as named, because a person has written the list. */
   readonly #named: readonly string[] | null;
@@ -44,7 +54,7 @@ export class SharedLinks {
   /** The pushed files in whose place the release has a shared file with other content. */
   readonly unused = new Set<string>();
 
-  /** `tracked`: the files that the push has brought. */
+  /** `tracked`: the files that the push has brought, as git names them. */
   constructor(
     release: string,
     tracked: readonly string[],
@@ -53,7 +63,7 @@ export class SharedLinks {
     handover: Handover,
   ) {
     [this.#site, this.#release, this.#repository, this.#named] = [siteOf(release), release, repository, named];
-    [this.#handover, this.#tracked] = [handover, tracked];
+    [this.#folder, this.#handover, this.#tracked] = [appFolderOf(release), handover, asAppPaths(release, tracked)];
   }
 
   #homeOf(path: string): string {
@@ -67,11 +77,15 @@ export class SharedLinks {
   /** Call it again after the build, which may have deleted or replaced a link. */
   link(): void {
     for (const { path, isFallback } of readSharedList(this.#site)) {
-      if (hasLinkAbove(this.#release, path) || (isFallback && statOf(join(this.#release, path)))) continue;
+      if (hasLinkAbove(this.#folder, path) || (isFallback && statOf(join(this.#folder, path)))) continue;
       if (this.#named !== null && holdsCode(path, this.#tracked, this.#named))
-        this.#linkData(path, [...this.#tracked, ...this.#repository.listFormerFiles(path)]);
+        this.#linkData(path, [...this.#tracked, ...this.#listFormerFiles(path)]);
       else this.#linkWhole(path);
     }
+  }
+
+  #listFormerFiles(path: string): readonly string[] {
+    return asAppPaths(this.#release, this.#repository.listFormerFiles(join(appDirOf(this.#release), path)));
   }
 
   /** Links what `shared` has at `path`, except the copies of code: files that git knows by their name and by their content. */
@@ -89,8 +103,8 @@ export class SharedLinks {
   }
 
   #linkWhole(path: string): void {
-    const own = join(this.#release, path);
-    if (hasLinkAbove(this.#release, path)) return;
+    const own = join(this.#folder, path);
+    if (hasLinkAbove(this.#folder, path)) return;
     const stat = statOf(own);
     if (isLinkToShared(this.#release, path) || (stat !== undefined && this.#hasServed)) return;
     const target = this.#hasServed ? this.#homeOf(path) : this.#handover.targetOf(path);
@@ -103,7 +117,7 @@ export class SharedLinks {
 
   /** The shared place gets what it lacks of the pushed files, and keeps its data. */
   #offer(path: string): void {
-    const [own, home] = [join(this.#release, path), this.#homeOf(path)];
+    const [own, home] = [join(this.#folder, path), this.#homeOf(path)];
     if (!statOf(own)?.isFile()) return;
     const real = realOf(home);
     const keep = (kind: 'added' | 'updates'): string => {

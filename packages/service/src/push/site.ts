@@ -4,13 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import type { ReleaseLink } from '@limpet/config';
 import type { Status } from '@limpet/supervisor';
-import { pointLink, realOf } from '../changes.ts';
+import { foldersUpTo, readAppDir } from '../app-dir.ts';
+import { pointLink, realOf, statOf } from '../changes.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';
 import { hasApp, readServices, type Service, startArguments, stateFolderOf } from '../installed-services.ts';
 import { tryProgram } from '../machine.ts';
 import { parseResult } from '../run-as-user.ts';
 import { configFlagsOf } from './release-app.ts';
+import { appDirOf, appFolderOf } from './release-record.ts';
 
+const ownCommand = 'node_modules/.bin/limpet';
 const pollMs = 200;
 /** An app may take any time to start, or hang. */
 const startMsMax = 60_000;
@@ -36,6 +39,8 @@ export class PushSite {
   readonly service: Service | undefined;
   /** Undefined if the configuration or the environment names it. */
   readonly runDir: string | undefined;
+  /** Where the next release has the app. Empty for its top. */
+  readonly appDir: string;
   readonly say: (line: string) => void;
   readonly #call: Invocation;
   /** Where the commands that change the cluster print. */
@@ -48,6 +53,7 @@ export class PushSite {
     this.current = join(folder, 'current');
     this.service = readServices().find(({ name }) => realOf(stateFolderOf(name)) === folder);
     this.runDir = this.service?.runDir ?? runDir;
+    this.appDir = (this.service === undefined ? readAppDir(call) : this.service.appDir) ?? '';
     const asJson = call.flags.has('--json');
     const { screen } = call;
     const say = asJson ? screen.err : screen.out;
@@ -58,11 +64,12 @@ export class PushSite {
     [this.say, this.#output] = [say, asJson ? process.stderr : process.stdout];
   }
 
-  /** The command as if it had been typed in the release, with only the flags that lead it to the cluster. */
+  /** The command as if it had been typed in the app's folder of the release, with only the flags that lead it to the cluster. */
   callIn(release: string): Invocation {
     const flags = new Map(configFlagsOf(this.service));
     if (this.runDir !== undefined) flags.set('--run-dir', [this.runDir]);
-    return { ...this.#call, flags, environment: this.variablesIn(release), folder: release };
+    const folder = appFolderOf(release);
+    return { ...this.#call, flags, environment: this.variablesIn(folder), folder };
   }
 
   /** The balancers serve the files through the link `current`, so moving that link is the deploy. */
@@ -81,18 +88,21 @@ export class PushSite {
   }
 
   /** The release's own Limpet, or the service's copy of the machine's, and the variables that lead it to the cluster. */
-  limpetIn(folder: string): { readonly file: string; readonly env: NodeJS.ProcessEnv } {
+  limpetIn(release: string): { readonly file: string; readonly env: NodeJS.ProcessEnv } {
     // The caller's PATH may lack the service's Node.
     const PATH = [dirname(process.execPath), process.env.PATH ?? []].flat().join(delimiter);
     const env = { PATH, ...(this.runDir !== undefined && { LIMPET_RUN_DIR: this.runDir }) };
     const command = this.service?.command;
-    return { file: command && isInCopy(command) ? command : join(folder, 'node_modules/.bin/limpet'), env };
+    if (command && isInCopy(command)) return { file: command, env };
+    // A workspace has the packages of its members at its root.
+    const files = foldersUpTo(release, appDirOf(release)).map((folder) => join(folder, ownCommand));
+    return { file: files.find(statOf) ?? join(release, ownCommand), env };
   }
 
-  limpet(folder: string, words: readonly string[], stdout: NodeJS.WriteStream | 'pipe' = this.#output) {
-    const { file, env } = this.limpetIn(folder);
+  limpet(release: string, words: readonly string[], stdout: NodeJS.WriteStream | 'pipe' = this.#output) {
+    const { file, env } = this.limpetIn(release);
     const stdio: SpawnSyncOptions['stdio'] = ['ignore', stdout, 'inherit'];
-    return this.run(folder, [file, ...words], { env, stdio, maxBuffer: 2 ** 28 });
+    return this.run(appFolderOf(release), [file, ...words], { env, stdio, maxBuffer: 2 ** 28 });
   }
 
   /** A deploy does not read the files that Limpet's own options name, but the next start does. `warns`: it would skip a bad line. */
