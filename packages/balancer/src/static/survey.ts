@@ -34,9 +34,11 @@ export async function describeWithheld(plan: StaticPlan, budgetMs = 2_000): Prom
   const notes: string[] = [];
   let canPublish = false;
   let count = 0;
-  for (const name of listNames(plan)) {
+  // The shallow names come first.
+  const folders: FileName[] = plan.folders.map(({ prefix, folder }) => ({ plan, prefix, folder, rest: '/' }));
+  for (const name of folders.values().flatMap(listNames)) {
     if (performance.now() >= endMs) {
-      notes.push(`--static has checked only the first ${count} files. The log names any other file that it withholds.`);
+      notes.push(`--static has checked only the first ${count} names. The log names any other file that it withholds.`);
       break;
     }
     count += 1;
@@ -46,6 +48,8 @@ export async function describeWithheld(plan: StaticPlan, budgetMs = 2_000): Prom
     if (/^\/_headers(?:\.txt)?$/i.test(name.rest) && name.rest !== '/_headers')
       notes.push(`--static reads no headers from ${path}: name the file _headers`);
     const verdict = name.rest.endsWith('/') ? judgeFolder(name) : await checkFile(name).catch(() => null);
+    // A symlink may lead to its own parent.
+    if (verdict === null && name.rest.endsWith('/') && !name.isLink) folders.push(name);
     if (verdict?.kind === 'public') verdict.reader.close();
     if (verdict?.kind !== 'withheld' || verdict.by === 'limpet') continue;
     byReason.getOrInsert(verdict.why, []).push(path);
@@ -59,21 +63,14 @@ export async function describeWithheld(plan: StaticPlan, budgetMs = 2_000): Prom
   return [...lines, ...remedy, ...notes];
 }
 
-/** The files, with the shallow ones first. A folder that is withheld as a whole is one name, which ends with a slash. */
-function* listNames(plan: StaticPlan): Generator<FileName> {
-  const queue: FileName[] = plan.folders.map(({ prefix, folder }) => ({ plan, prefix, folder, rest: '/' }));
-  for (const parent of queue) {
-    if (attempt(() => locate(parent).isUpload, false)) continue;
-    for (const entry of entriesOf(parent.folder + parent.rest)) {
-      const name = { ...parent, rest: parent.rest + entry.name };
-      const target = entry.isSymbolicLink() ? attempt(() => statSync(name.folder + name.rest), null) : entry;
-      if (target?.isFile()) yield name;
-      if (!target?.isDirectory()) continue;
-      const inner = { ...name, rest: `${name.rest}/` };
-      if (judgeFolder(inner) !== null) yield inner;
-      // A symlink may lead to its own parent.
-      else if (!entry.isSymbolicLink()) queue.push(inner);
-    }
+/** The files and folders in a folder. The name of a folder ends with a slash. */
+function* listNames(parent: FileName): Generator<FileName & { readonly isLink: boolean }> {
+  if (attempt(() => locate(parent).isUpload, false)) return;
+  for (const entry of entriesOf(parent.folder + parent.rest)) {
+    const [rest, isLink] = [parent.rest + entry.name, entry.isSymbolicLink()];
+    const target = isLink ? attempt(() => statSync(parent.folder + rest), null) : entry;
+    if (target?.isFile()) yield { ...parent, rest, isLink };
+    else if (target?.isDirectory()) yield { ...parent, rest: `${rest}/`, isLink };
   }
 }
 

@@ -176,7 +176,7 @@ test("--publish serves what looks private, but no upload and none of Limpet's fi
     expect.stringContaining('--publish'),
     '--static reads no headers from /_Headers: name the file _headers',
   ]);
-  expect(await describeWithheld(plan, 0)).toEqual([expect.stringContaining('checked only the first 0 files')]);
+  expect(await describeWithheld(plan, 0)).toEqual([expect.stringContaining('checked only the first 0 names')]);
 });
 
 test.each([true, false])('takes a page below uploads for an upload unless the site is alone: %s', async (isAlone) => {

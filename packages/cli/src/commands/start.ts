@@ -94,7 +94,10 @@ async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
   for (const advice of adviseOnCertbotFiles(wanted.settings)) log.info(advice);
   const withNotes = (request: typeof wanted): StartRequest => {
     for (const note of request.notes) log.info(note);
-    if (request.staticPlan !== undefined) void reportStatic(request.staticPlan, log);
+    if (request.staticPlan !== undefined)
+      reportStatic(request.staticPlan, log).catch(({ message }: Error) =>
+        log.info(`warning: the files of --static could not be checked: ${message}`),
+      );
     return request;
   };
   const { release } =
