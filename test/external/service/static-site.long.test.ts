@@ -12,13 +12,13 @@ const statusOf = (url: string): Promise<string> => curl(`-o /dev/null -w '%{http
 const policyOf = (url: string): Promise<string> => curl(`-f -o /dev/null -w '%header{content-security-policy}' ${url}`);
 
 /** Commits what `change` does to a clone, and pushes it as the service's user, as sshd would. */
-const push = (name: string, change: string): Promise<string> =>
+const push = (name: string, change: string, flags = ''): Promise<string> =>
   host.run(
     [
       `[ -e /srv/${name}-work ] || { cp -r /srv/${name} /srv/${name}-work && git init -qb main /srv/${name}-work; }`,
       `cd /srv/${name}-work\n${change}\nchown -R ${name}: .`,
       `runuser -u ${name} -- sh -c 'git add -A && git -c user.name=a -c user.email=a@localhost commit -qm change'`,
-      `runuser -u ${name} -- env OVER=0s git push /var/lib/${name}/repo.git main 2>&1 || echo "git has exited with $?"`,
+      `runuser -u ${name} -- env OVER=0s git push ${flags} /var/lib/${name}/repo.git main 2>&1 || echo "git has exited with $?"`,
     ].join('\n'),
   );
 
@@ -58,7 +58,6 @@ describe('a site of files alone', () => {
     host.write('/srv/blog/.gitignore', 'dist\n');
     host.write('/srv/blog.env', 'AUTHOR=ann\n');
     expect(await host.refusal(install('blog', '--static /srv/blog/dist --git'), 2)).toContain('relative to this one');
-    expect(await host.refusal(install('blog', '--static dist --git --test true'), 2)).toContain('--test needs an app');
     const build = `--build 'cp -r pages dist && echo $AUTHOR >dist/author.txt' --build-env AUTHOR`;
     await host.run(install('blog', `--static dist --domain blog.test --git --env-file /srv/blog.env ${build}`));
     await host.run('systemctl is-active limpet-front');
@@ -87,6 +86,24 @@ describe('a site of files alone', () => {
     expect(await host.run('limpet rollback --previous --service blog')).toContain('already rolled back');
     await host.run('systemctl restart blog');
     expect(await curl('https://blog.test/')).toBe('two');
+  });
+
+  test('refuses a release without a home page, unless the push skips that check', async () => {
+    const removal = 'mv pages/index.html pages/start.html';
+    expect(await push('blog', removal)).toMatch(/has no home page.*git push -o no-check.*git has exited with 1/s);
+    expect(await curl('https://blog.test/')).toBe('two');
+    expect(await push('blog', 'touch one', '-o no-check')).not.toContain('exited');
+    expect(await statusOf('https://blog.test/')).toBe('404');
+    expect(await push('blog', 'touch two')).not.toContain('exited');
+  });
+
+  test('tests the files of each push, while visitors get those of the live release', async () => {
+    const command = `curl -fsS $BASE_URL/start.html | grep good && curl -fsS https://blog.test/start.html | grep three`;
+    await host.run(install('blog', `--test '${command}'`));
+    expect(await push('blog', 'printf bad >pages/start.html')).toMatch(/the test has failed.*git has exited with 1/s);
+    expect(await curl('https://blog.test/start.html')).toBe('three');
+    expect(await push('blog', 'printf good >pages/start.html')).toMatch(/has passed its test.*is accepted/s);
+    expect(await curl('https://blog.test/start.html')).toBe('good');
   });
 });
 

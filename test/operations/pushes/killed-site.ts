@@ -1,5 +1,5 @@
-import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, readFileSync, realpathSync, renameSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { expect } from 'vitest';
 import { repositoryRoot } from '../../repository/tree.ts';
 import { fetchOnce } from '../../support/client.ts';
@@ -55,7 +55,8 @@ export async function startKilledSite(nodes = 1) {
     async expectFinished(name: string, before: string, saved: string): Promise<void> {
       expect([await served(), read('previous/app.env')]).toEqual([`${name} ${name}`, `NAME=${before}\n`]);
       expect(await sh(`git --git-dir=${at('repo.git')} log -1 --format=%s main`)).toBe(`${name}\n`);
-      expect(['current', 'previous', 'shared'].map((one) => read(`${one}/db.json`))).toEqual([saved, saved, saved]);
+      expect([read('current/db.json'), read('previous/db.json')]).toEqual([saved, saved]);
+      expect(realpathSync(at(`handover/${basename(realpathSync(at('current')))}`))).toBe(at('shared'));
       expect(read(`current/uploads/${name}`)).toBe(name);
       expect([existsSync(at('pending')), existsSync(at('left'))]).toEqual([false, false]);
       const files = readdirSync(at('shared'), { recursive: true, encoding: 'utf8' });

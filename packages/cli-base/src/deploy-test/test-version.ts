@@ -18,26 +18,37 @@ interface OwnersTest {
   readonly timeoutMs: number;
 }
 
-type TestedVersion = QueryResult<'test'>;
+type TestedVersion = Omit<TestTarget, 'url'> & { readonly name: string };
 type TestOutcome = Omit<QueryResult<'test-progress'>, 'url'> & { readonly traffic: TestTraffic };
 
 /** Tests the version that `body` would deploy. Resolves with that version if it has passed, and otherwise reports why it has not. */
-export async function testVersion(
+export const testVersion = (
   call: Invocation,
   body: QueryBody<'deploy'>,
   test: OwnersTest,
-): Promise<TestedVersion | null> {
+): Promise<QueryResult<'test'> | null> => startAndTest(call, test, 'node', (ask, link) => ask('test', body, link));
+
+/** The same for the files of a release, on a site without an app. */
+export const testFiles = (call: Invocation, release: string, test: OwnersTest): Promise<TestedVersion | null> =>
+  startAndTest(call, test, 'port', (ask, link) => ask('test-files', { release }, link));
+
+async function startAndTest<Tested extends TestedVersion>(
+  call: Invocation,
+  test: OwnersTest,
+  place: 'node' | 'port',
+  start: (ask: Ask, link: AbortSignal) => Promise<Tested>,
+): Promise<Tested | null> {
   const ask = await connect(call);
   const begin = performance.now();
   const say = (line: string): void => void (call.flags.has('--json') || call.screen.out(line));
   const link = new AbortController();
   try {
-    const tested = await ask('test', body, link.signal);
+    const tested = await start(ask, link.signal);
     const { name } = tested;
     const show = (output: readonly string[]): void => {
       for (const line of output) call.screen.err(`${name} | ${line}`);
     };
-    say(`${name} starts for its test, on a node that gets no users`);
+    say(`${name} starts for its test, on a ${place} that gets no users`);
     const url = await awaitStart(ask, show);
     if (url !== null) say(`running the test against ${name}`);
     // The command writes to the terminal itself.

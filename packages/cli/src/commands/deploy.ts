@@ -13,7 +13,7 @@ import { noTrialFlag, readFlag, readVersion, versionFlags } from '@limpet/cli-ba
 import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { formatError } from '@limpet/cli-base/terminal/screen';
 import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
-import { duration, options, whole } from '@limpet/config';
+import { duration, options, type ReleaseLink, whole } from '@limpet/config';
 import { deployDefaults, LimpetError, verdicts } from '@limpet/core';
 import type { DeployRelease } from '@limpet/service/push/site';
 import type { QueryBody, QueryResult, Status, VersionStatus } from '@limpet/supervisor';
@@ -89,23 +89,33 @@ export async function runDeploy(call: Invocation, canary: string | null): Promis
 }
 
 /** Runs `limpet deploy` in a release to which `current` does not point yet, and has the supervisor move that symlink. */
-export const deployRelease: DeployRelease = async (inRelease, release, words) => {
+export async function deployRelease(
+  inRelease: Invocation,
+  release: ReleaseLink,
+  words: readonly string[],
+  checksHomePage = false,
+): ReturnType<DeployRelease> {
   const given = parseArguments(words, knownFlags(deploy));
   const flags = new Map([...inRelease.flags, ...given.flags]);
   const call = moveToRelease({ ...inRelease, ...given, flags }, release, release.folder);
   try {
     const ask = await connect(call);
-    if (!(await ask('deploys-releases', null).catch(() => false))) return 'unsupported';
+    const isSupported = await ask('deploys-releases', null).catch((error: unknown) => {
+      if (error instanceof LimpetError && ['LIMPET_BAD_COMMAND', 'LIMPET_OTHER_VERSION'].includes(error.code))
+        return false;
+      throw error;
+    });
+    if (!isSupported) return 'unsupported';
     const body = await readDeploy(call, call.words[0]);
     const before = await ask('status', null);
-    const made = await ask('deploy-release', { ...body, program: { ...body.program, release } });
+    const made = await ask('deploy-release', { ...body, program: { ...body.program, release }, checksHomePage });
     return (await followDeploy(call, made, before, null)) === 0 ? 'done' : 'failed';
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
     call.screen.err('', formatError(error, call.screen));
     return 'failed';
   }
-};
+}
 
 const readDeploy = async (call: Invocation, file: string | undefined): Promise<QueryBody<'deploy'>> => ({
   ...(await readVersion(call, file, deployDefaults.errorsMax)),

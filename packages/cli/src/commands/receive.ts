@@ -25,7 +25,7 @@ export const receive: Command = {
   usage: "receive [<file>] [options] [-- the app's arguments]",
   summary: 'builds and deploys a git push; the pre-receive hook runs it',
   about:
-    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, and deploys the file, or else the "app" of that release\'s configuration file. The current symlink moves to the release when the deploy has succeeded. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The OVER environment variable sets the deploy\'s --over.',
+    'Reads the pushed branches from standard input, in a bare repository. For a new commit on main, it builds a release in releases/ beside the repository, and deploys the file, or else the "app" of that release\'s configuration file. The current symlink moves to the release when the deploy has succeeded. If the new release would lack or reset data that the app has written in any release, it changes nothing, and says how to keep the data. It refuses a release that breaks the home page, unless you push with git push -o no-check. In a pre-receive hook, git push fails unless the commit is deployed. In a post-receive hook, git ignores the result. A commit that was not deployed can be pushed again. The OVER environment variable sets the deploy\'s --over.',
   words: [0, 1],
   wordName: "the app's file in a release",
   options: [],
@@ -93,6 +93,7 @@ export const receive: Command = {
     ignoreSignals();
     const skipsMigration = migration !== undefined && pushOptions.includes('no-migrate');
     if (skipsMigration) screen.out('This push skips the migration.');
+    const checksHomePage = !pushOptions.includes('no-check');
     let isDeployed = false;
     try {
       const objection = await pushed.check();
@@ -112,7 +113,8 @@ export const receive: Command = {
         readAppVariables: (release) => readAppVariables(call, site, release),
         migration: skipsMigration ? undefined : migration,
         test: test && ((release) => testRelease(site, release, test)),
-        deploy: deployRelease,
+        checksHomePage,
+        deploy: (...given) => deployRelease(...given, checksHomePage),
         left: pushOptions.flatMap((option) => /^leave=(.+)/s.exec(option)?.[1] ?? []),
         say: screen.out,
       });

@@ -32,8 +32,6 @@ export function chooseApp(typed: AppWords, { served, isAppInReleases }: ServiceC
 export const appInFolder = (app: AppWords, config: ServiceConfig): AppWords =>
   app.isAppInRelease ? { words: config.app === undefined ? [] : [config.app], rest: [] } : app;
 
-const testNeedsApp = '--test needs an app. To check the files of a push, run the check in --build';
-
 export function assertFitsReleases(
   call: Invocation,
   { folder, hasReleases }: Place,
@@ -45,7 +43,6 @@ export function assertFitsReleases(
   const served = (call.flags.get('--static') ?? []).flatMap((value) => value.split(',')).map(parseStaticFolder);
   if (hasReleases && served.some((one) => isInside(one.folder, folder)))
     throw usageError('with --git, each release has its own folder: name the folder of --static relative to this one');
-  if (!hasApp(app) && call.flags.has('--test')) throw usageError(testNeedsApp);
   if (hasReleases && !settings.asIs && app.words.some((word) => word.startsWith('/')))
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
   if (!hasReleases && call.flags.has('--shared'))

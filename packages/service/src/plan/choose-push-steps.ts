@@ -24,8 +24,9 @@ export function choosePushSteps(
   installed: InstalledService | undefined,
   settings: Settings,
   hasReleases: boolean,
+  hasApp: boolean,
 ): Pick<Service, 'build' | 'buildEnv' | 'skipsSubmodules' | 'migration' | 'test'> {
-  const test = chooseTest(call, installed, settings, hasReleases);
+  const test = chooseTest(call, installed, hasApp && settings.nodes === 1 && settings.keepOld === 0, hasReleases);
   const line = (flag: LineFlag, given: string | undefined, former: string | undefined): string | undefined =>
     chooseLine(call, flag, given, former, hasReleases);
   const migration = line('--migrate', readMigration(call), installed?.migration);
@@ -53,7 +54,7 @@ export function findHookFlag({ flags }: Invocation): HookFlag | null {
 function chooseTest(
   call: Invocation,
   installed: InstalledService | undefined,
-  { nodes, keepOld }: Settings,
+  needsOneProcess: boolean,
   hasReleases: boolean,
 ): TestCommand | undefined {
   const isRemoved = call.flags.has('--no-test');
@@ -63,7 +64,7 @@ function chooseTest(
   const test = readTestCommand({ ...call, flags: new Map([...Object.entries(kept), ...call.flags]) });
   if (test === undefined) return undefined;
   if (!hasReleases) throw usageError('--test is for the pushes of --git. Without them, use limpet deploy --test');
-  if (nodes === 1 && keepOld === 0)
+  if (needsOneProcess)
     throw usageError(
       "the app runs on one node, and the test of a push would start a second process beside it, so one may overwrite what the other has saved. If all the app's data is in a database, install with --nodes 2, or accept the risk with --keep-old 1m. Otherwise install with --no-test",
     );

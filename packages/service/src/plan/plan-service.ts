@@ -5,7 +5,7 @@ import type { Settings } from '@limpet/config';
 import { outermost } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { domainsOf, httpsFolderOf } from '../https/domains.ts';
-import { type InstalledService, recordFileOf, type Service, stateFolderOf } from '../installed-services.ts';
+import { hasApp, type InstalledService, recordFileOf, type Service, stateFolderOf } from '../installed-services.ts';
 import type { NamedFiles } from '../own-files.ts';
 import { type ServicePlan, unitsFolder } from '../service-files.ts';
 import { appInFolder, assertFitsReleases, chooseApp } from './choose-app.ts';
@@ -47,7 +47,7 @@ export async function planService(typed: Invocation, recorded: InstalledService 
   const start = { ...chooseApp(former?.start ?? call, configs), flags: { ...asked.flags, ...portFlags } };
   assertNoPassword(start.flags);
   assertFitsReleases(call, place, start, settings);
-  const pushSteps = choosePushSteps(call, installed, settings, place.hasReleases);
+  const pushSteps = choosePushSteps(call, installed, settings, place.hasReleases, hasApp(start));
   const { paths, named } = choosePaths(call, installed, place, appInFolder(start, config), config, account);
   const limpet = chooseLimpet(place, installed);
   const plan: ServicePlan = {

@@ -1,7 +1,8 @@
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '@limpet/core';
+import { parseStaticFolder } from '@limpet/config';
+import { attempt, messageOf } from '@limpet/core';
 import { realOf, statOf } from '../changes.ts';
 import { findDatabaseOrUploads } from '../file-kinds.ts';
 import { sharedListOf } from '../shared-files.ts';
@@ -24,7 +25,7 @@ import {
   recordNamed,
 } from './release-record.ts';
 import type { SharedLinks } from './shared-links.ts';
-import type { DeployRelease } from './site.ts';
+import type { DeployRelease, PushSite } from './site.ts';
 
 interface Push extends ReleaseChange, BuildRequest {
   readonly commit: string;
@@ -37,6 +38,8 @@ interface Push extends ReleaseChange, BuildRequest {
   readonly migration: string | undefined;
   /** Runs the owner's test, and resolves with whether the release may be deployed. */
   readonly test: ((release: string) => Promise<boolean>) | undefined;
+  /** False after `git push -o no-check`. */
+  readonly checksHomePage: boolean;
   readonly deploy: DeployRelease;
 }
 
@@ -59,6 +62,7 @@ const steps: readonly Step[] = [
   linkShared,
   recordBuild,
   checkStart,
+  checkHomePage,
   checkData,
   runMigration,
   runTest,
@@ -169,6 +173,29 @@ async function checkStart(push: UnpackedPush): Promise<boolean> {
   if (!site.hasOnlyFiles && (await readDeployWords(appWords, release, site.service)) === null)
     return refuse(push, `the release ${namesNoApp}`);
   return true;
+}
+
+/** A site generator that lacks its theme may write no page, and still exit with 0. The supervisor checks the home page of an app. */
+function checkHomePage(push: UnpackedPush): boolean {
+  const { site, release, checksHomePage } = push;
+  if (!checksHomePage || !site.hasOnlyFiles || findHomePage(site, release) !== null) return true;
+  const live = findHomePage(site, site.current);
+  return (
+    live === null ||
+    refuse(
+      push,
+      `the release has no home page, whereas the live site has ${live}. Check the output of the build. To deploy it anyway, push with git push -o no-check`,
+    )
+  );
+}
+
+/** The file that the release has for `/`, unless that is empty. */
+function findHomePage(site: PushSite, release: string): string | null {
+  const settings = site.readSettings(release);
+  const names = settings?.spa ? ['index.html', '200.html'] : ['index.html'];
+  const folders = (settings?.static ?? []).map(parseStaticFolder).filter(({ prefix }) => prefix === '');
+  const files = folders.flatMap(({ folder }) => names.map((name) => join(folder, name)));
+  return files.find((file) => attempt(() => statSync(file).isFile() && statSync(file).size > 0, false)) ?? null;
 }
 
 /** The app goes on writing during the build and the test. */

@@ -1,6 +1,9 @@
 import { startRunner, type TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
+import type { Invocation } from '@limpet/cli-base/line/command';
 import { readConfiguredApp, readVersion } from '@limpet/cli-base/line/flag-values';
+import type { ReleaseLink } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
+import type { QueryBody } from '@limpet/supervisor';
 import { endSignals } from './push-lock.ts';
 import type { PushSite } from './site.ts';
 
@@ -17,16 +20,15 @@ export async function testRelease(
     return true;
   }
   const call = site.callIn(release);
-  const { environment } = call;
-  const runner = startRunner(command, false, { cwd: call.folder, env: environment }).on('error', () => {});
+  const runner = startRunner(command, false, { cwd: call.folder, env: call.environment }).on('error', () => {});
   for (const signal of endSignals) process.once(signal, () => runner.destroy());
   try {
-    const fresh = await readVersion(call, call.words[0] ?? (await readConfiguredApp(call)), null);
-    const program = { ...fresh.program, release: { link: site.current, folder: release } };
-    const body = { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !environment.OVER, keepMs: null };
     // It is imported late, because only a test needs http-proxy.
-    const { testVersion } = await import('@limpet/cli-base/deploy-test/test-version');
-    if ((await testVersion(call, body, { runner, timeoutMs })) !== null) return true;
+    const { testFiles, testVersion } = await import('@limpet/cli-base/deploy-test/test-version');
+    const tested = site.hasOnlyFiles
+      ? await testFiles(call, release, { runner, timeoutMs })
+      : await testVersion(call, await readDeploy(call, { link: site.current, folder: release }), { runner, timeoutMs });
+    if (tested !== null) return true;
     say('Nothing was deployed: the test has failed.');
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
@@ -39,4 +41,10 @@ export async function testRelease(
     runner.destroy();
   }
   return false;
+}
+
+async function readDeploy(call: Invocation, release: ReleaseLink): Promise<QueryBody<'deploy'>> {
+  const fresh = await readVersion(call, call.words[0] ?? (await readConfiguredApp(call)), null);
+  const program = { ...fresh.program, release };
+  return { ...fresh, program, nodes: null, overMs: 0, isOverDefault: !call.environment.OVER, keepMs: null };
 }

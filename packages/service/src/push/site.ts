@@ -2,7 +2,7 @@ import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { basename, delimiter, dirname, join, relative, sep } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Invocation } from '@limpet/cli-base/line/command';
-import type { ReleaseLink } from '@limpet/config';
+import type { ReleaseLink, Settings } from '@limpet/config';
 import type { Status } from '@limpet/supervisor';
 import { foldersUpTo, readAppDir } from '../app-dir.ts';
 import { pointLink, realOf, statOf } from '../changes.ts';
@@ -99,19 +99,35 @@ export class PushSite {
     return { file: files.find(statOf) ?? join(release, ownCommand), env };
   }
 
-  limpet(release: string, words: readonly string[], stdout: NodeJS.WriteStream | 'pipe' = this.#output) {
+  limpet(
+    release: string,
+    words: readonly string[],
+    stdout: NodeJS.WriteStream | 'pipe' = this.#output,
+    stderr: 'inherit' | 'ignore' = 'inherit',
+  ) {
     const { file, env } = this.limpetIn(release);
-    const stdio: SpawnSyncOptions['stdio'] = ['ignore', stdout, 'inherit'];
+    const stdio: SpawnSyncOptions['stdio'] = ['ignore', stdout, stderr];
     return this.run(appFolderOf(release), [file, ...words], { env, stdio, maxBuffer: 2 ** 28 });
   }
 
   /** A deploy does not read the files that Limpet's own options name, but the next start does. `warns`: it would skip a bad line. */
   checkStart(release: string): 'passes' | 'warns' | 'fails' {
-    const given = this.service === undefined ? [] : startArguments({ start: { ...this.service.start, rest: [] } });
-    if (this.limpet(release, ['check', ...given], 'pipe').status === 0) return 'passes';
-    const { file, env } = this.limpetIn(release);
-    const { stdout } = this.run(release, [file, 'check', '--json', ...given], { env, stdio: 'pipe' });
-    return parseResult(String(stdout ?? '')).settings === undefined ? 'fails' : 'warns';
+    if (this.limpet(release, ['check', ...this.#startWords], 'pipe').status === 0) return 'passes';
+    return this.readSettings(release) === undefined ? 'fails' : 'warns';
+  }
+
+  /** Those of a start in the release. Undefined if it would fail. */
+  readSettings(release: string): Settings | undefined {
+    return this.#readJson(release, ['check', ...this.#startWords], 'ignore').settings;
+  }
+
+  /** The service's arguments of `limpet start`, without those of the app. */
+  get #startWords(): readonly string[] {
+    return this.service === undefined ? [] : startArguments({ start: { ...this.service.start, rest: [] } });
+  }
+
+  #readJson(release: string, [command = '', ...words]: readonly string[], stderr: 'inherit' | 'ignore' = 'inherit') {
+    return parseResult(String(this.limpet(release, [command, '--json', ...words], 'pipe', stderr).stdout ?? ''));
   }
 
   /** What systemd is doing with the service. It goes on starting one that is `failing`. */
@@ -140,10 +156,8 @@ export class PushSite {
   async askStatus(release = this.current): Promise<ClusterStatus> {
     for (;;) {
       const isInOrder = await this.#waitForRestart();
-      const lines = String(this.limpet(release, ['status', '--json'], 'pipe').stdout ?? '').split('\n');
+      const answer = this.#readJson(release, ['status']);
       if (isInOrder && this.#readState() !== 'steady') continue;
-      // A configuration file may print lines of its own.
-      const answer = JSON.parse(lines.findLast((line) => line.startsWith('{"')) ?? '{}');
       if (absentCodes.includes(answer.error?.code) || (answer.view === null && !this.hasOnlyFiles)) return null;
       if (answer.view !== undefined) return answer;
       return isInOrder ? 'unknown' : null;
@@ -200,7 +214,7 @@ export class PushSite {
     if (isMovedFirst || result === null)
       result = this.limpet(isMovedFirst ? this.current : release, [command, ...words]).status === 0 ? 'done' : 'failed';
     if (result === 'failed') {
-      const after = await this.waitForDeploy(linked ?? release);
+      const after = await this.waitForDeploy(release);
       const isCommitted = !isMovedFirst && linked !== release && realOf(this.current) === release;
       if (!isCommitted && this.releaseOf(after) !== release) {
         if (isMovedFirst && linked !== null) this.point('current', linked);

@@ -71,6 +71,17 @@ export async function createEmptySession(engine: Engine, text: string): Promise<
   }
 }
 
+/** Ends the session, if it exists. */
+export async function endSession(engine: Engine, id: SessionId): Promise<void> {
+  const request = randomRequestId();
+  try {
+    const handle = await engine.open(id, request);
+    if (handle !== null) await engine.commit(handle, request, { ...emptyInput, destroy: true });
+  } finally {
+    engine.close(id, request);
+  }
+}
+
 /** Waits for all that a request of this session would wait for. Rejects if this worker is not the session's primary. */
 export async function probeSession(engine: Engine, text: string): Promise<boolean> {
   const id = engine.parse(text);

@@ -12,7 +12,7 @@ import { ClusterUnderTest, type TestProgress } from './cluster-under-test.ts';
 
 // The supervisor's part of `limpet deploy --test`. It runs the version, and the command line runs the owner's command.
 
-export type VersionTestContext = ClusterWith<'operations' | 'port' | 'test' | 'startCluster'>;
+export type VersionTestContext = ClusterWith<'operations' | 'port' | 'test' | 'startCluster' | 'readAgain'>;
 
 const loopback = '127.0.0.1';
 /** Nobody takes the processes of a test over, and nobody waits for its requests once it has ended. */
@@ -20,9 +20,30 @@ const endMs = 100;
 
 /** Runs the version until `endTest`, or until the command that has asked for it is gone. */
 export function startTest(cluster: VersionTestContext, version: AppVersion, callerGone: Promise<void>): void {
+  runBeside(cluster, () => planVersion(cluster, version), callerGone);
+}
+
+/** The same for the files of a release to which the link of a site without an app does not point yet. */
+export async function startFilesTest(
+  cluster: VersionTestContext,
+  release: string,
+  callerGone: Promise<void>,
+): Promise<void> {
+  const given = await cluster.readAgain?.(release);
+  const [live, pushed] = [cluster.options.staticPlan, given?.staticPlan];
+  if (cluster.phase !== 'ready') throw badCommand('the cluster is starting or stopping');
+  if (given?.app !== null || pushed === undefined) throw badCommand('the site has neither an app nor files to test');
+  if (cluster.test !== null) throw badCommand('another release is being tested: wait until that ends');
+  // Only the paths through the link show where the shared files are.
+  const staticPlan = { ...pushed, sandboxed: [...pushed.sandboxed, ...(live?.sandboxed ?? [])] };
+  const tested = { name: 'v1', nodes: [], instance: 0, sitePort: cluster.port.number };
+  runBeside(cluster, () => ({ ...given, staticPlan, tested }), callerGone);
+}
+
+function runBeside(cluster: VersionTestContext, plan: () => Config, callerGone: Promise<void>): void {
   const test = new ClusterUnderTest(cluster.startCluster, () => {
     prepareRunDirectory(cluster);
-    return planTestCluster(cluster, version);
+    return keepApart(cluster, plan());
   });
   cluster.test = test;
   void callerGone.then(() => endTest(cluster, test, 'limpet deploy was interrupted'));
@@ -36,8 +57,7 @@ function prepareRunDirectory({ run }: VersionTestContext): void {
   for (const file of ['appPorts', 'keys'] as const) if (existsSync(run[file])) cpSync(run[file], own[file]);
 }
 
-/** The site's own options, except those that would let the test meet users, or leave anything behind. */
-function planTestCluster({ options, run, port, desired }: VersionTestContext, version: AppVersion): Config {
+function planVersion({ options, port, desired }: VersionTestContext, version: AppVersion): Config {
   const { app } = options;
   assert(app !== null, 'a cluster without an app refuses a test');
   const { name, nodes } = version;
@@ -46,8 +66,15 @@ function planTestCluster({ options, run, port, desired }: VersionTestContext, ve
     app: { ...programOf(app, version), env: { ...app.env, ...readOwnVariables(version) } },
     tested: { name, nodes, instance: nodesOf(desired.now).length, sitePort: port.number },
     staticPlan: staticPlanOf(options, version),
-    balancerEntry: ownFile(options.balancerEntry, app),
     nodes: 1,
+  };
+}
+
+/** The site's own options, except those that would let the test meet users, or leave anything behind. */
+function keepApart({ run, options: live }: VersionTestContext, options: Config): Config {
+  return {
+    ...options,
+    balancerEntry: ownFile(live.balancerEntry, live.app),
     balancers: 1,
     host: loopback,
     port: 0,

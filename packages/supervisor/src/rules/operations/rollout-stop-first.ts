@@ -132,7 +132,10 @@ function collectFacts(step: OperationStep, { from, to, isRollback }: StopFirstRo
     hasJobs: step.facts.hasJobs,
     startFailure: target === undefined ? ownReason('its nodes are drained') : findStartFailure(target),
     failure: findFailure(step, desired.versionNamed(to)),
-    verdict: askJudge(step, desired.versionNamed(to), 'end'),
+    // Asking may begin the check of the home page, so it has to wait until the rules need the answer.
+    get verdict() {
+      return askJudge(step, desired.versionNamed(to), 'end');
+    },
     isBlocked: step.facts.isEveryNodeSuspect(),
     readyForMs: step.nowMs - (target?.worker?.readyAt ?? step.nowMs),
   };

@@ -92,8 +92,9 @@ function onTick(rollout: StopFirstRollout, facts: StopFirstFacts, nowMs: number)
   if (stage === 'start') return next({ ...rollout, stage: 'watch', sinceMs: nowMs }, { kind: 'served' });
   // A worker that has replaced a crashed one has the whole time to pass.
   const overdueMs = Math.min(nowMs - (sinceMs ?? nowMs), facts.readyForMs) - overMs;
+  if (overdueMs < (facts.isBlocked ? hungAfterMs : 0)) return next(rollout);
   const { verdict } = facts;
-  if (verdict.kind === 'wait' || overdueMs < (facts.isBlocked ? hungAfterMs : 0)) return next(rollout);
+  if (verdict.kind === 'wait') return next(rollout);
   if (facts.isBlocked) return turnRound(rollout, ownReason('its worker hangs'));
   return verdict.kind === 'fail' ? turnRound(rollout, verdict.why) : next(rollout, { kind: 'end' });
 }
