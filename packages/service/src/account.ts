@@ -1,6 +1,6 @@
-import { chownSync, existsSync, statSync } from 'node:fs';
+import { chownSync, existsSync, readdirSync, renameSync, rmdirSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { type Changes, statOf } from './changes.ts';
+import { type Changes, draftOf, statOf } from './changes.ts';
 import { type Service, stateFolderOf, userOf } from './installed-services.ts';
 import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram, tryProgramAs } from './machine.ts';
 
@@ -24,8 +24,12 @@ export function prepareAccount(service: Service, changes: Changes): Account {
   const account = findAccount(name);
   if (account === null) throw serviceError(`useradd has not made the user ${name}`);
   if (statOf(state) === undefined) {
-    changes.makeFolder(state);
-    chownSync(state, account.uid, account.gid);
+    // The folder gets its name last, because the next install would refuse a folder of root's.
+    const draft = draftOf(state);
+    changes.makeFolder(draft, 0o750);
+    chownSync(draft, account.uid, account.gid);
+    renameSync(draft, state);
+    changes.onUndo(() => readdirSync(state).length === 0 && rmdirSync(state));
     // After a failure of the undo, data of the app may still be here.
     const empty = () => asUser(account, () => runProgram(['find', state, '-mindepth', '1', '-delete']));
     changes.onUndo((isUndoneSoFar) => isUndoneSoFar && empty());

@@ -78,7 +78,7 @@ describe('the move to the shared place', () => {
     const current = join(root, 'state/releases/1');
     const places = { state: join(root, 'state'), folder: join(root, 'app'), releases: [current], current };
     const shared = new SharedFiles(places, changes);
-    const [own, aside] = [join(places.folder, 'data'), shared.asideOf(places.folder, 'data')];
+    const [own, aside] = [join(places.folder, 'data'), shared.stagedOf('data')];
     changes.makeFolder(dirname(aside));
     changes.move(own, aside);
     shared.gather({ path: 'data', isFallback: false }, 'moved');

@@ -2,6 +2,7 @@ import { type Dirent, existsSync, mkdtempDisposableSync, readdirSync, type Stats
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { findUntrusted } from '@limpet/config';
+import { printable } from '@limpet/core';
 import { statOf } from './changes.ts';
 import {
   dataFolderPattern,
@@ -14,10 +15,34 @@ import {
   readHead,
   sourcePattern,
 } from './file-kinds.ts';
-import { accountOf, asUser, tryProgram } from './machine.ts';
+import { accountOf, asUser, isRoot, tryProgram } from './machine.ts';
 import { isNextOutput } from './next-output.ts';
 
 /* Finds the files in an app's folder that belong to the installation, and not to the code. All paths are relative to that folder. */
+
+/** What the command line and the settings say about the app's files. */
+export interface NamedFiles {
+  /** From `--shared`, relative to the app's folder. */
+  readonly shared: readonly string[];
+  /** The files in the app's folder that Limpet reads at each start, relative to it. */
+  readonly inside: readonly string[];
+  /** The same for other places, if a flag names them. Absolute. */
+  readonly outside: readonly string[];
+  /** The same for other places, whatever names them. The app may have chosen these, so root changes nothing about them. */
+  readonly allOutside: readonly string[];
+  /** The files of `--env-file`, wherever they are. Absolute. */
+  readonly envFiles: readonly string[];
+  /** The folders of `--static` in the app's folder, relative to it. */
+  readonly served: readonly string[];
+  /** `isConfirmed`: the app cannot have chosen this path. */
+  readonly secretFile: { readonly path: string; readonly isConfirmed: boolean } | null;
+}
+
+export const namesMax = 8;
+
+export const listed = (paths: readonly string[]): string =>
+  printable(paths.slice(0, namesMax).join(', ')) +
+  (paths.length > namesMax ? ` and ${paths.length - namesMax} more` : '');
 
 export const envFilePattern = /^(?:\.env(?:\.(?!.*(?:example|sample|template|dist|defaults)$).+)?|.+\.env)$/i;
 /** Deep enough for `apps/web/public/uploads`. */
@@ -42,7 +67,8 @@ export const outermost = (paths: readonly string[]): readonly string[] =>
   [...new Set(paths)].filter((path) => !paths.some((other) => other !== path && isInside(path, other))).sort();
 
 /** Whether the install passes over what has this name. A push still looks for data in it. */
-const isSkipped = (name: string): boolean => isOutputFolder(name) || ['.git', '.limpet', '.cache'].includes(name);
+const isSkipped = (name: string): boolean =>
+  isOutputFolder(name) || ['.git', '.limpet', '.cache'].includes(name) || name.includes('-by-limpet');
 
 const isPublicFile = (stat: Stats | undefined): boolean => stat?.isFile() === true && (stat.mode & 0o4) !== 0;
 
@@ -182,24 +208,28 @@ export function findOwnFiles(
 const namesIn = ({ isOk, output }: ReturnType<typeof tryProgram>): readonly string[] =>
   isOk ? output.split('\0').filter((name) => name !== '') : [];
 
-const listWithGit = (repository: string, words: readonly string[]): readonly string[] =>
-  namesIn(tryProgram(['git', `--git-dir=${repository}`, ...words], { timeout: gitTimeoutMs }));
-
 /** The files of the last push. Call it as the service's user. */
 export const listPushed = (repository: string): readonly string[] =>
-  listWithGit(repository, ['ls-tree', '-rz', '--name-only', 'main']);
+  namesIn(
+    tryProgram(['git', `--git-dir=${repository}`, 'ls-tree', '-rz', '--name-only', 'main'], { timeout: gitTimeoutMs }),
+  );
 
-/** The files of the clone in `folder` that nobody has changed there. git runs as the clone's owner, whose settings can name programs. */
-export function listCloned(folder: string): readonly string[] {
-  const repository = join(folder, '.git');
+/** The names that git lists in the clone at `top`, or null if it cannot. Root runs git as the clone's owner, whose settings can name programs. */
+export function askClone(top: string, words: readonly string[]): readonly string[] | null {
+  const repository = join(top, '.git');
   const uid = statOf(repository)?.uid;
-  if (uid === undefined || (uid === 0 && findUntrusted(join(repository, 'config')) !== null)) return [];
-  const list = (...flags: readonly string[]) =>
-    asUser(uid === 0 ? null : accountOf(uid), () =>
-      listWithGit(repository, ['-C', folder, 'ls-files', '-z', ...flags]),
-    );
-  const changed = new Set(list('--modified'));
-  return list().filter((path) => !changed.has(path));
+  if (uid === undefined || (uid === 0 && findUntrusted(join(repository, 'config')) !== null)) return null;
+  const git = ['git', `--git-dir=${repository}`, '--literal-pathspecs', '-C', top, ...words];
+  const result = asUser(uid === 0 || !isRoot() ? null : accountOf(uid), () =>
+    tryProgram(git, { timeout: gitTimeoutMs }),
+  );
+  return result.isOk ? namesIn(result) : null;
+}
+
+/** The files of the clone in `folder` that nobody has changed there. */
+export function listCloned(folder: string): readonly string[] {
+  const changed = new Set(askClone(folder, ['ls-files', '-z', '--modified']));
+  return (askClone(folder, ['ls-files', '-z']) ?? []).filter((path) => !changed.has(path));
 }
 
 /** Asks git about the .gitignore files of a folder. The folder need not be a clone, so git gets an empty repository. */

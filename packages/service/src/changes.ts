@@ -58,6 +58,16 @@ export function pointLink(path: string, target: string): void {
   renameSync(draft, path);
 }
 
+/** The mode does not depend on the umask, even if this process is killed. */
+export function makeFolderWithMode(path: string, mode: number): void {
+  const mask = process.umask(0);
+  try {
+    mkdirSync(path, mode);
+  } finally {
+    process.umask(mask);
+  }
+}
+
 function move(from: string, to: string): void {
   try {
     renameSync(from, to);
@@ -66,6 +76,11 @@ function move(from: string, to: string): void {
     // mv copies to another file system, with owners and modes, and deletes only what it has copied.
     runProgram(['mv', '-T', from, to]);
   }
+}
+
+/** `Changes.replace` removes the path only when the draft is complete. */
+export function finishReplace(path: string): void {
+  if (statOf(path) === undefined && statOf(draftOf(path)) !== undefined) renameSync(draftOf(path), path);
 }
 
 /** What an install has changed on the machine, so that it can take all of it back, each step as the user who made it. */
@@ -129,8 +144,7 @@ export class Changes {
   makeFolder(path: string, mode = 0o755): void {
     if (statOf(path) !== undefined) return;
     this.makeFolder(dirname(path), mode);
-    mkdirSync(path);
-    chmodSync(path, mode);
+    makeFolderWithMode(path, mode);
     this.onUndo(() => statOf(path) && readdirSync(path).length === 0 && rmdirSync(path));
   }
 
@@ -149,6 +163,17 @@ export class Changes {
   link(path: string, target: string): void {
     symlinkSync(target, path);
     this.onUndo(() => unlinkSync(path));
+  }
+
+  /** Puts what `make` creates in the place of the path. After a kill, call `finishReplace`. */
+  replace(path: string, make: (draft: string) => unknown): void {
+    const draft = draftOf(path);
+    const clear = (): void => rmSync(draft, { recursive: true, force: true });
+    clear();
+    this.onUndo(clear);
+    make(draft);
+    this.remove(path);
+    this.move(draft, path);
   }
 
   /** Deletes the path when the install has succeeded. Until then it only has another name. */

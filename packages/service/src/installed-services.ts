@@ -88,6 +88,17 @@ export function serviceAccountOf(service: Pick<Service, 'name' | 'user'>): Accou
 export const stateFolderOf = (name: string): string => `/var/lib/${name}`;
 export const realStateOf = (name: string): string => realOf(stateFolderOf(name)) ?? stateFolderOf(name);
 
+/** Exists while an install moves the service's data, and after such an install was killed. `state` is the service's folder. */
+export const movingFolderOf = (state: string): string => join(state, 'moving');
+
+/** Throws LIMPET_SERVICE, because the app would create an empty database in place of one that is on its way. */
+export function assertDataIsInPlace(name: string | undefined): void {
+  if (name !== undefined && existsSync(movingFolderOf(stateFolderOf(name))))
+    throw serviceError(
+      `an install was interrupted while it moved the data of ${name}: run that limpet service install again`,
+    );
+}
+
 export const repositoryOf = (name: string): string => join(stateFolderOf(name), 'repo.git');
 
 export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases' | 'appDir'>): string =>

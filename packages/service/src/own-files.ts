@@ -1,9 +1,10 @@
-import { readdirSync, readlinkSync, rmdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { existsSync, globSync, readlinkSync, rmSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import { readManifest } from '@limpet/cli-base/app/app-file';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
-import { printable } from '@limpet/core';
-import { canWrite, findClosed, giveTo, letRead, may } from './access.ts';
+import { attempt, printable } from '@limpet/core';
+import { canWrite, giveTo, readAcl } from './access.ts';
 import {
   envFilePattern,
   findOwnFiles,
@@ -12,19 +13,23 @@ import {
   ignoresContent,
   isInside,
   listCloned,
+  listed,
   listIgnored,
   listLinks,
   listPushed,
+  type NamedFiles,
+  namesMax,
   outermost,
   sqliteEndings,
   walk,
   withSqliteParts,
 } from './app-files.ts';
 import { type Changes, realOf, statOf } from './changes.ts';
-import { ClosedFiles, findInnerServices } from './close-files.ts';
+import { closeToOthers } from './close-files.ts';
 import { findSharedNextOutput, unshareNextOutput } from './install/next-builds.ts';
 import {
   hasApp,
+  movingFolderOf,
   realStateOf,
   recordFileOf,
   repositoryOf,
@@ -34,11 +39,14 @@ import {
   workingFolderOf,
 } from './installed-services.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from './machine.ts';
-import { listReleases } from './push/release-record.ts';
+import { adviseCopy, openForReading } from './open-files.ts';
+import { listFiles, listReleases } from './push/release-record.ts';
 import {
+  deleteOriginal,
   handOver,
   linkInAppFolder,
   makeAppFolder,
+  renameInAppFolder,
   resolveSafely,
   takeBack,
   unlinkInAppFolder,
@@ -57,27 +65,8 @@ import {
   sharedListOf,
 } from './shared-files.ts';
 
-/** What the command line and the settings say about the app's files. */
-export interface NamedFiles {
-  /** From `--shared`, relative to the app's folder. */
-  readonly shared: readonly string[];
-  /** The files in the app's folder that Limpet reads at each start, relative to it. */
-  readonly inside: readonly string[];
-  /** The same for other places, if a flag names them. Absolute. */
-  readonly outside: readonly string[];
-  /** The same for other places, whatever names them. The app may have chosen these, so root changes nothing about them. */
-  readonly allOutside: readonly string[];
-  /** The configuration file, the env files and the TLS keys, wherever they are. Absolute. */
-  readonly secrets: readonly string[];
-  /** `isConfirmed`: the app cannot have chosen this path. */
-  readonly secretFile: { readonly path: string; readonly isConfirmed: boolean } | null;
-}
-
-const namesMax = 8;
-
-export const listed = (paths: readonly string[]): string =>
-  printable(paths.slice(0, namesMax).join(', ')) +
-  (paths.length > namesMax ? ` and ${paths.length - namesMax} more` : '');
+/** Before a path leaves the app's folder, root makes its symlink under a name with this ending, which shows the next install what to finish. */
+const movingEnding = '.moving-by-limpet';
 
 /** The command that gives each path to `flag`. */
 export const formatInstall = (name: string, flag: string, paths: readonly string[]): string =>
@@ -102,7 +91,8 @@ export class OwnFiles {
   readonly #changes: Changes;
   readonly #folder: string;
   readonly #state: string;
-  readonly #closed: ClosedFiles;
+  /** The paths that a killed install was moving. */
+  readonly #unfinished: readonly string[];
   /** What the app writes, and root gives to it. */
   #data: readonly string[] = [];
   /** What people edit in the app's folder, and the app only reads. */
@@ -113,6 +103,8 @@ export class OwnFiles {
   #nextOutput: ReadonlyMap<string, readonly string[]> = new Map();
   /** What each release has a link for. Without releases, the files that move out of the app's folder. */
   shared: readonly SharedPath[] = [];
+  /** What the user cannot read in the app's folder, even after `openForReading`. */
+  closed: readonly string[] = [];
 
   /** Changes nothing. */
   constructor(plan: Service, named: NamedFiles, account: Account, changes: Changes) {
@@ -123,7 +115,13 @@ export class OwnFiles {
     [this.#folder, this.#state] = [folder, realStateOf(plan.name)];
     const linked = outermost(plan.writable ?? []).find((path) => hasLinkAbove(folder, path));
     if (linked !== undefined) throw serviceError(`a folder above ${linked} is a symlink: name that folder instead`);
-    this.#closed = new ClosedFiles(plan, account, changes, folder, this.#state);
+    this.#unfinished = (this.#isMoving ? listLinks(folder) : [])
+      .filter((link) => link.endsWith(movingEnding) && statOf(join(folder, link))?.uid === 0)
+      .map((link) => link.slice(0, -movingEnding.length));
+  }
+
+  get #isMoving(): boolean {
+    return statOf(movingFolderOf(this.#state)) !== undefined;
   }
 
   #asUser<Result>(act: () => Result): Result {
@@ -154,7 +152,7 @@ export class OwnFiles {
 
   /** Call it after `openForReading`, because the user does the search. */
   chooseShared(): void {
-    const writable = outermost(this.#plan.writable ?? []);
+    const writable = outermost([...(this.#plan.writable ?? []), ...this.#unfinished]);
     if (this.#plan.hasReleases) {
       const pushed = this.#asUser(() => listPushed(repositoryOf(this.#plan.name)));
       const cloned = listCloned(this.#folder);
@@ -162,7 +160,8 @@ export class OwnFiles {
       return;
     }
     // The folder of a database must be writable too, and that of the code must not.
-    const isClosedFile = (path: string) => this.#isFile(path) && !canWrite(this.#account, join(this.#folder, path));
+    const isClosedFile = (path: string) =>
+      this.#unfinished.includes(path) || (this.#isFile(path) && !canWrite(this.#account, join(this.#folder, path)));
     this.shared = this.#asUser(() => writable.filter(isClosedFile)).map((path) => ({ path, isFallback: false }));
     this.#data = writable;
   }
@@ -180,8 +179,19 @@ export class OwnFiles {
     const searched = releases.filter((release) => release === current || statOf(sharedListOf(state)) === undefined);
     // The app can change the repository, so what that lacks proves nothing about the app's folder.
     const [found, inReleases] = [search(folder, cloned), searched.map((release) => search(release, tracked))];
-    const isClosed = (path: string): boolean => this.#closed.isPrivate(path);
+    const isClosed = (path: string): boolean => isPrivateFile(join(folder, path));
     const ignored = listIgnored(folder);
+    // Only the owner and the service can read a file that has the service's group.
+    const isForService = (path: string): boolean => {
+      const stat = statOf(join(folder, path));
+      return (
+        stat?.isFile() === true &&
+        (stat.mode & 0o4) === 0 &&
+        stat.gid === this.#account.gid &&
+        stat.uid !== this.#account.uid
+      );
+    };
+    const secrets = ignored.filter((path) => isClosed(path) || isForService(path));
     const envFiles = [found, ...inReleases]
       .flatMap((one) => one.envFiles)
       .filter((path) => !tracked.includes(path) || isClosed(path));
@@ -201,7 +211,8 @@ export class OwnFiles {
       ...inReleases.flatMap((one) => one.data),
       ...this.#named.shared,
       ...envFiles,
-      ...[...settings, ...ignored].filter(isClosed),
+      ...settings.filter(isClosed),
+      ...secrets,
       ...settings.filter((path) => ignored.some((one) => isInside(path, one))),
       ...before.filter(({ isFallback }) => !isFallback).map(({ path }) => path),
     ];
@@ -212,15 +223,24 @@ export class OwnFiles {
     // A push links the data among such code file by file.
     const isCode = (path: string): boolean => holdsCode(path, pushed, named);
     const paths = outermost(all.filter((path) => !isPart(path) && !isCode(path)));
-    const lacking = ignored.filter((path) => !isPart(path) && !all.some((one) => isInside(path, one)));
+    const lacking = ignored.filter(
+      (path) => !isPart(path) && !this.#isBuilt(path) && !all.some((one) => isInside(path, one)),
+    );
     if (lacking.length > 0)
       this.#changes.say(
         `warning: git ignores ${listed(lacking)}, so a push does not include it. If the app needs it, and the build does not create it, run: ${formatInstall(this.#plan.name, '--shared', lacking.slice(0, namesMax))}`,
       );
     this.shared = paths.map((path) => ({ path, isFallback: !always.includes(path) }));
-    this.#settings = [...envFiles, ...settings, ...ignored.filter(isClosed), ...flagged];
+    this.#settings = [...envFiles, ...settings, ...secrets, ...flagged];
     this.#list = [...this.shared, ...before.filter(({ path }) => isCode(path))];
     this.#data = outermost(data.filter((path) => !isCode(path) && paths.some((one) => isInside(path, one))));
+  }
+
+  /** Sharing a Python virtual environment, or the site that a build makes, would keep all releases at one version of it. */
+  #isBuilt(path: string): boolean {
+    const hasBuild = this.#plan.build ?? attempt(() => readManifest(this.#folder)?.scripts?.build, undefined);
+    const isServed = this.#named.served.some((one) => isInside(path, one) || isInside(one, path));
+    return (isServed && hasBuild !== undefined) || existsSync(join(this.#folder, path, 'pyvenv.cfg'));
   }
 
   /** A push advises `--shared` for a path that the app has chosen. That must not give the app what root's tools run or obey in the app's folder. */
@@ -272,45 +292,10 @@ export class OwnFiles {
 
   /** Lets the user read what the app's folder has, and the files that Limpet's flags name. Returns whether it could not before. */
   openForReading(former: Account | null): boolean {
-    const [account, { outside, secretFile }] = [this.#account, this.#named];
-    if (account.uid === 0) return false;
-    if (this.#plan.hasReleases) this.#takeBackRootFiles();
-    // Limpet reads its secret file only if no group can.
-    const secret = secretFile && resolveSafely(secretFile.path);
-    if (
-      secret !== null &&
-      secretFile?.isConfirmed &&
-      statOf(secret)?.isFile() &&
-      giveTo(account, secret, this.#changes)
-    )
-      this.#changes.say(`gave ${secretFile.path} to the user ${account.name}`);
-    if (secret !== null && secretFile?.isConfirmed === false && !may(account, '-r', secret))
-      this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read the secretFile of the configuration, which the app may have chosen. If you have created that file for this service, name it with --secret-file`,
-      );
-    const inner = findInnerServices(this.#folder);
-    const closed = [
-      ...findClosed(this.#folder, account)
-        .map((path) => join(this.#folder, path))
-        .filter((path) => !inner.some((one) => isInside(path, one))),
-      ...outside.filter((path) => statOf(path)?.isFile() && !may(account, '-r', path)),
-    ].filter((path) => path !== secret);
-    const opened = new Set(
-      closed.filter((path) => letRead(resolveSafely(path) ?? path, account, former, this.#changes)),
-    );
-    const others = closed.filter((path) => !opened.has(path) && !may(account, '-r', path));
-    if (opened.size > 0) this.#changes.say(`let the user ${account.name} read ${listed(outermost([...opened]))}`);
-    const exposed = others.filter((path) => findUntrusted(dirname(path)) !== null);
-    const fixed = others.filter((path) => !exposed.includes(path));
-    if (fixed.length > 0)
-      this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read ${listed(fixed)}. Limpet does not change the permissions of a file that another group uses. If the app needs the file, grant access with chgrp and chmod, or with usermod -aG, and restart the service`,
-      );
-    if (exposed.length > 0)
-      this.#changes.warnOfAccess(
-        `the user ${account.name} cannot read ${listed(exposed)}. Another user may have put a symlink to any file there, so Limpet does not grant access. If the app needs it, ${this.#copyAdvice}`,
-      );
-    return opened.size > 0;
+    if (this.#plan.hasReleases && this.#account.uid !== 0) this.#takeBackRootFiles();
+    const { isChanged, closed } = openForReading(this.#folder, this.#named, [this.#account, former], this.#changes);
+    this.closed = closed.map((path) => relative(this.#folder, path));
+    return isChanged;
   }
 
   /** Gives the data to the user. Returns whether an owner has changed. */
@@ -322,7 +307,10 @@ export class OwnFiles {
 
   /** Closes the data and the secrets to other users. Call it after `move`, when systemd has loaded the unit. */
   closeToOthers(): void {
-    this.#closed.close(this.#data, this.#named.secrets);
+    const paths = { data: this.#data, envFiles: this.#named.envFiles };
+    closeToOthers(this.#plan, this.#folder, paths, this.#account, this.#changes);
+    // Limpet 5.0.0 has kept the modes of the files that it closed here.
+    this.#asUser(() => this.#changes.remove(join(this.#state, 'closed.json')));
   }
 
   #letWrite(path: string): boolean {
@@ -363,12 +351,17 @@ export class OwnFiles {
   /** Whether `move` has work to do, for which the service must stop. */
   get needsStop(): boolean {
     const files = new SharedFiles(this.#places, this.#changes);
-    return this.#nextOutput.size > 0 || this.shared.some((one) => this.#hasWork(files, one));
+    return this.#isMoving || this.#nextOutput.size > 0 || this.shared.some((one) => this.#hasWork(files, one));
   }
 
-  /** Moves the data to its one place, and links the shared paths. Call it after `openForWriting`. */
+  /**
+   * Moves the data to its one place, and links the shared paths. Call it after `openForWriting`. While the folder `moving` exists, the
+   * service refuses to start.
+   */
   move(): void {
-    const [account, changes] = [this.#account, this.#changes];
+    const [account, changes, state] = [this.#account, this.#changes, this.#state];
+    const moving = movingFolderOf(state);
+    if (this.needsStop) this.#asUser(() => changes.makeFolder(moving, 0o700));
     const files = new SharedFiles(this.#places, changes);
     for (const [path, data] of this.#nextOutput) {
       this.#asUser(() => unshareNextOutput(this.#places, path, data, changes));
@@ -376,32 +369,49 @@ export class OwnFiles {
       if (!hasLinkAbove(this.#folder, path) && this.#isLinkToHome(path))
         unlinkInAppFolder(join(this.#folder, path), changes);
     }
-    for (const one of this.shared.filter((shared) => this.#hasWork(files, shared))) {
-      const [own, home, aside] = [
-        join(this.#folder, one.path),
-        this.#homeOf(one.path),
-        files.asideOf(this.#folder, one.path),
-      ];
-      const copy = this.#findAppCopy(one.path);
-      if (copy === 'moved') {
-        if (statOf(own)?.uid !== account.uid) throw serviceError(this.#explainReadOnly(one.path));
-        this.#asUser(() => changes.makeFolder(dirname(aside), 0o700));
-        for (const ending of ['', ...sqliteEndings]) handOver(own + ending, aside + ending, account, changes);
-      }
-      this.#asUser(() => {
-        files.gather(one, copy);
-        if (statOf(home) === undefined && !isFileName(one.path)) changes.makeFolder(home);
-      });
-      if (this.#needsLinkInAppFolder(one.path)) linkInAppFolder(own, home, changes);
-      if (!this.#plan.hasReleases && copy !== 'stays')
-        changes.say(`moved ${one.path} to ${home}, and left a symlink in its place`);
-    }
-    this.#asUser(() => changes.onCommit(() => removeEmptyLeft(this.#state, files.asideOf(this.#folder, '.'))));
-    this.#asUser(() => this.#report());
+    // Before the moves, because the next install cannot detect data that has left its release.
+    if (this.#plan.hasReleases) this.#asUser(() => changes.write(sharedListOf(state), formatSharedList(this.#list)));
+    for (const one of this.shared) if (this.#hasWork(files, one)) this.#moveOne(files, one);
+    for (const path of this.#data.flatMap(withSqliteParts))
+      changes.onCommit(() => deleteOriginal(join(this.#folder, path), account));
+    this.#asUser(() => {
+      const left = listFiles(files.stagedOf('.')).map((path) => files.stagedOf(path));
+      if (left.length > 0)
+        throw serviceError(
+          `an install was interrupted while it moved ${listed(left)}: move that back to ${this.#folder}, and run the command again`,
+        );
+      changes.remove(moving);
+      changes.onCommit(() => globSync(`${moving}.*-by-limpet*`).map((one) => rmSync(one, { recursive: true })));
+      this.#report();
+    });
   }
 
-  get #copyAdvice(): string {
-    return `replace it with a copy that you write as that user, with runuser -u ${this.#account.name} --`;
+  /** Each step can be repeated after a kill. */
+  #moveOne(files: SharedFiles, one: SharedPath): void {
+    const [account, changes, { path }] = [this.#account, this.#changes, one];
+    const [own, home, staged] = [join(this.#folder, path), this.#homeOf(path), files.stagedOf(path)];
+    const isStaged = (): boolean => this.#asUser(() => statOf(staged) !== undefined);
+    const copy = this.#findAppCopy(path);
+    if (copy === 'moved' || this.#needsLinkInAppFolder(path))
+      if (statOf(own + movingEnding) === undefined) linkInAppFolder(own + movingEnding, home, changes);
+    if (copy === 'moved') {
+      if (statOf(own)?.uid !== account.uid) throw serviceError(this.#explainReadOnly(path));
+      if (isStaged()) this.#asUser(() => files.gather(one, 'moved'));
+      this.#asUser(() => changes.makeFolder(dirname(staged), 0o700));
+      for (const ending of [...sqliteEndings, '']) handOver(own + ending, staged + ending, account, changes);
+    }
+    this.#asUser(() => {
+      files.gather(one, isStaged() ? 'moved' : copy);
+      if (statOf(home) === undefined && !isFileName(path)) changes.makeFolder(home);
+    });
+    if (this.#needsLinkInAppFolder(path)) renameInAppFolder(own + movingEnding, own, changes);
+    if (this.#plan.hasReleases || copy === 'stays') return;
+    const isThere = this.#asUser(() => statOf(home) !== undefined);
+    changes.say(
+      isThere
+        ? `moved ${path} to ${home}, and left a symlink in its place`
+        : `made ${path} a symlink to ${home}, which does not exist yet`,
+    );
   }
 
   /** Advises a chown only of a place to which root's own links and folders lead. */
@@ -412,11 +422,11 @@ export class OwnFiles {
     return printable(
       isRootsChoice
         ? `the app cannot write ${path}, and Limpet does not change the owner of ${real}. If it belongs to the app, run: ${formatCommand(['chown', '-hR', this.#account.name, real])}`
-        : `the app cannot write ${path}, and another user may have chosen where that leads. If the app needs it, ${this.#copyAdvice}`,
+        : `the app cannot write ${path}, and another user may have chosen where that leads. If the app needs it, ${adviseCopy(this.#account)}`,
     );
   }
 
-  /** Tells the push and the operator which paths are shared, and what the app cannot write. */
+  /** Tells the operator which paths are shared, and what the app cannot write. */
   #report(): void {
     const { name, hasReleases } = this.#plan;
     const [account, state] = [this.#account, stateFolderOf(name)];
@@ -434,7 +444,6 @@ export class OwnFiles {
         );
       return;
     }
-    this.#changes.write(sharedListOf(state), formatSharedList(this.#list));
     const paths = printable(this.shared.map(({ path }) => path).join(', '));
     this.#changes.say(
       paths === ''
@@ -450,11 +459,10 @@ export const findNamedPaths = ({ shared = [], writable = [] }: Service): readonl
   ...writable.filter(isFileName),
 ];
 
-/** What root hands over passes through `left/`. */
-function removeEmptyLeft(state: string, aside: string): void {
-  if (statOf(aside) === undefined) return;
-  tryProgram(['find', aside, '-type', 'd', '-empty', '-delete']);
-  if (readdirSync(join(state, 'left')).length === 0) rmdirSync(join(state, 'left'));
+/** As after `chmod 600`, which marks a file as the server's own. An install takes no right from a file's group, so it needs no record. */
+function isPrivateFile(path: string): boolean {
+  const stat = statOf(path);
+  return stat?.isFile() === true && (stat.mode & 0o4) === 0 && ((readAcl(path).get('group:') ?? 0) & 0o4) === 0;
 }
 
 /** Says where the data and the secrets of a service are, and which of them would go with its user. */

@@ -4,7 +4,6 @@ import {
   constants,
   fstatSync,
   lstatSync,
-  mkdirSync,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -20,8 +19,9 @@ import { basename, dirname, join } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findUntrusted } from '@limpet/config';
 import { openDescriptor } from '@limpet/system';
-import { type Changes, statOf } from './changes.ts';
-import { type Account, asUser, runProgram, serviceError } from './machine.ts';
+import { type Acl, formatAcl, parseAcl } from './acl.ts';
+import { type Changes, draftOf, makeFolderWithMode, statOf } from './changes.ts';
+import { type Account, asUser, runProgram, serviceError, tryProgram } from './machine.ts';
 
 /*
  * The only changes that root itself makes among an app's files, because the service's user lacks the rights. Each takes a path without
@@ -31,12 +31,26 @@ import { type Account, asUser, runProgram, serviceError } from './machine.ts';
 /** Linux's O_PATH, which Node does not name. It opens anything, also a socket, without reading it. */
 const pathOnly = 0o10000000;
 
-/** Calls `act` with a name that keeps meaning this very file. Returns undefined if the path is missing, or has a link. */
-function withPinned<Result>(path: string, act: (pinned: string, stat: Stats) => Result): Result | undefined {
+interface Pinned {
+  readonly path: string;
+  readonly fd: number;
+  /** A name that keeps meaning this very file. */
+  readonly name: string;
+  readonly stat: Stats;
+}
+
+/** Undefined if the path is missing, or has a link. */
+function pin(path: string, open: DisposableStack): Pinned | undefined {
   if (statOf(path) === undefined) return undefined;
-  using file = openDescriptor(path, pathOnly | constants.O_NOFOLLOW);
-  const [pinned, stat] = [`/proc/self/fd/${file.fd}`, fstatSync(file.fd)];
-  return stat.isSymbolicLink() || readlinkSync(pinned) !== path ? undefined : act(pinned, stat);
+  const { fd } = open.use(openDescriptor(path, pathOnly | constants.O_NOFOLLOW));
+  const [name, stat] = [`/proc/self/fd/${fd}`, fstatSync(fd)];
+  return stat.isSymbolicLink() || readlinkSync(name) !== path ? undefined : { path, fd, name, stat };
+}
+
+function withPinned<Result>(path: string, act: (name: string, stat: Stats) => Result): Result | undefined {
+  using open = new DisposableStack();
+  const pinned = pin(path, open);
+  return pinned && act(pinned.name, pinned.stat);
 }
 
 /** For a step that makes, renames or deletes the last name of `path`, and so follows no link there. */
@@ -99,16 +113,79 @@ export function setAccess(path: string, choose: (stat: Stats) => Partial<Access>
   return isChanged === true;
 }
 
+/** A folder of packages has thousands of files, so each call of getfacl or setfacl takes this many. */
+const filesPerCall = 200;
+
+/** Runs getfacl or setfacl on the files, which it gets as descriptors. Returns null if it fails. */
+function runOnPinned(words: readonly string[], files: readonly Pinned[]): string | null {
+  if (files.length === 0) return '';
+  const names = files.map((_, at) => `/proc/self/fd/${at + 3}`);
+  const stdio = ['ignore' as const, 'pipe' as const, 'pipe' as const, ...files.map(({ fd }) => fd)];
+  const { isOk, output } = tryProgram([...words, ...names], { stdio });
+  if (output === `spawnSync ${words[0]} ENOENT`)
+    throw serviceError(
+      `Limpet needs setfacl to control who can read ${files[0]?.path}: install it, for example with apt-get install acl`,
+    );
+  return isOk ? output : null;
+}
+
+interface AclEdit {
+  readonly file: Pinned;
+  readonly before: string;
+  readonly after: string;
+}
+
+/** Returns the edits that have succeeded. */
+const writeAcls = (edits: readonly AclEdit[]): readonly AclEdit[] =>
+  [...Map.groupBy(edits, ({ after, file }) => `${file.stat.dev} ${after}`).values()].flatMap((group) => {
+    const files = group.map(({ file }) => file);
+    return runOnPinned(['setfacl', '--set', group[0]?.after ?? ''], files) === null ? [] : group;
+  });
+
+/**
+ * Changes the ACLs of the paths, and returns those that have changed. It skips a path that root must not change, unless the edit
+ * `grantsNothing`, and a path on a file system without ACLs. Throws LIMPET_SERVICE if setfacl is not installed.
+ */
+export function editAcls(
+  paths: readonly string[],
+  edit: (acl: Acl, path: string, stat: Stats) => Acl,
+  changes: Changes,
+  { grantsNothing = false } = {},
+): readonly string[] {
+  const changed: string[] = [];
+  for (let at = 0; at < paths.length; at += filesPerCall) {
+    using open = new DisposableStack();
+    const files = paths.slice(at, at + filesPerCall).flatMap((path) => pin(path, open) ?? []);
+    const texts = runOnPinned(['getfacl', '--numeric', '--access'], files)?.split('\n\n') ?? [];
+    const edits = files.flatMap((file, place) => {
+      if (!texts[place]) return [];
+      const acl = parseAcl(texts[place]);
+      const after = formatAcl(edit(acl, file.path, file.stat));
+      const isAllowed = (): boolean => grantsNothing || mayChange(file.path, file.name, file.stat);
+      return after !== formatAcl(acl) && isAllowed() ? { file, before: formatAcl(acl), after } : [];
+    });
+    const done = writeAcls(edits);
+    changes.onUndo(() => undoAclEdits(done));
+    changed.push(...done.map(({ file }) => file.path));
+  }
+  return changed;
+}
+
+function undoAclEdits(edits: readonly AclEdit[]): void {
+  using open = new DisposableStack();
+  writeAcls(
+    edits.flatMap(({ file: { path, stat }, before, after }) => {
+      const file = pin(path, open);
+      return file?.stat.ino === stat.ino && file.stat.uid === stat.uid ? { file, before: after, after: before } : [];
+    }),
+  );
+}
+
 /** Also makes the folders above it. They are root's. */
 export function makeAppFolder(path: string, changes: Changes): void {
   if (statOf(path) !== undefined) return;
   makeAppFolder(dirname(path), changes);
-  const mask = process.umask(0o022);
-  try {
-    atName(path, (name) => mkdirSync(name));
-  } finally {
-    process.umask(mask);
-  }
+  atName(path, (name) => makeFolderWithMode(name, 0o755));
   changes.onUndo(() => withPinned(path, (pinned) => readdirSync(pinned).length === 0) && atName(path, rmdirSync));
 }
 
@@ -125,6 +202,11 @@ export function unlinkInAppFolder(path: string, changes: Changes): void {
 }
 
 const rename = (from: string, to: string): void => atName(from, (one) => atName(to, (other) => renameSync(one, other)));
+
+export function renameInAppFolder(from: string, to: string, changes: Changes): void {
+  rename(from, to);
+  changes.onUndo(() => rename(to, from));
+}
 
 /** Moves what belongs to the user out of the app's folder, into a folder of the user. An undo also moves back what appears later. */
 export function handOver(from: string, to: string, account: Account, changes: Changes): void {
@@ -143,18 +225,28 @@ export function handOver(from: string, to: string, account: Account, changes: Ch
   if (statOf(from) !== undefined) throw serviceError(`${dirname(to)} is a symlink: replace it with a real folder`);
 }
 
-/** For another file system. The user copies, and the original stays until the install has succeeded. */
+const originalOf = (path: string): string => `${path}.removed-by-limpet`;
+
+/** For another file system. The user copies, and the original stays under another name until `deleteOriginal`. */
 function copyOver(from: string, to: string, account: Account, changes: Changes): void {
-  const hidden = `${from}.removed-by-limpet-${process.pid}`;
+  const draft = draftOf(to);
   const runAsUser = (...words: string[]): string => asUser(account, () => runProgram(words));
-  changes.onUndo(() => runAsUser('rm', '-rf', to));
-  runAsUser('cp', '-aT', from, to);
-  rename(from, hidden);
-  changes.onUndo(() => rename(hidden, from));
-  changes.onCommit(() => {
-    runAsUser('find', hidden, '-mindepth', '1', '-delete');
-    atName(hidden, statOf(hidden)?.isDirectory() ? rmdirSync : unlinkSync);
-  });
+  changes.onUndo(() => runAsUser('rm', '-rf', draft, to));
+  runAsUser('rm', '-rf', draft);
+  runAsUser('cp', '-aT', from, draft);
+  // A power cut must not leave only a copy that has not reached the disk.
+  runAsUser('sync', '--file-system', draft);
+  runAsUser('mv', '-T', draft, to);
+  renameInAppFolder(from, originalOf(from), changes);
+}
+
+/** Deletes what `handOver` has kept of a path that it had to copy. */
+export function deleteOriginal(path: string, account: Account): void {
+  const original = originalOf(path);
+  const stat = statOf(original);
+  if (stat?.uid !== account.uid) return;
+  asUser(account, () => runProgram(['find', original, '-mindepth', '1', '-delete']));
+  atName(original, stat.isDirectory() ? rmdirSync : unlinkSync);
 }
 
 /** Replaces the link at `path` with a copy of `target`, if that is a file of root's which `isSound` accepts. Returns whether it did. */

@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { hasLinkAbove, isInside, isPlaceholder, sqliteEndings, withSqliteParts } from './app-files.ts';
-import { type Changes, readPresent, realOf, statOf } from './changes.ts';
+import { type Changes, finishReplace, readPresent, realOf, statOf } from './changes.ts';
 import { isDatabaseFolder, isSqlite, plainUploadsPattern } from './file-kinds.ts';
+import { movingFolderOf } from './installed-services.ts';
 import { runProgram, serviceError, tryProgram } from './machine.ts';
 
 /*
@@ -81,14 +82,14 @@ export interface SharedPlaces {
   readonly current: string;
 }
 
-/** What the app's folder has at a shared path: nothing, a copy that root has handed over to `asideOf`, or one that stays there. */
+/** What the app's folder has at a shared path: nothing, a copy that root has handed over to `stagedOf`, or one that stays there. */
 export type AppCopy = 'none' | 'moved' | 'stays';
 
 /** Gathers the copies of shared paths. The service must not run meanwhile. */
 export class SharedFiles {
   readonly #places: SharedPlaces;
   readonly #changes: Changes;
-  readonly #startMs = Date.now();
+  #removals = 0;
   /** For the files and folders that have come to `shared/`, where they were before. */
   readonly #origins = new Map<string, string>();
 
@@ -101,10 +102,27 @@ export class SharedFiles {
     return join(this.#places.state, 'shared', path);
   }
 
-  /** Where a copy from `place` goes if the app does not use it. */
-  asideOf(place: string, path: string): string {
-    const name = place === this.#places.folder ? 'app' : basename(place);
-    return join(this.#places.state, 'left', `${name}-${this.#startMs}`, path);
+  /** Where root puts the copy of the app's folder. */
+  stagedOf(path: string): string {
+    return join(movingFolderOf(this.#places.state), 'app', path);
+  }
+
+  /** A free place for a copy from `place` that the app does not use. After a kill it is the same, so a database stays with its journal. */
+  #asideOf(place: string, path: string): string {
+    const { state, folder } = this.#places;
+    const name = place === folder ? 'app' : basename(place);
+    for (let number = Math.floor(statOf(movingFolderOf(state))?.birthtimeMs ?? 0); ; number++) {
+      const aside = join(state, 'left', `${name}-${number}`, path);
+      if (statOf(aside) === undefined) return aside;
+    }
+  }
+
+  /** It is deleted with the folder `moving`, so a kill leaves nothing among the app's data. */
+  #remove(path: string): void {
+    const folder = join(movingFolderOf(this.#places.state), 'removed');
+    this.#changes.makeFolder(folder, 0o700);
+    while (statOf(join(folder, String(this.#removals))) !== undefined) this.#removals += 1;
+    this.#changes.move(path, join(folder, String(this.#removals)));
   }
 
   /** The releases that do not have their link yet. */
@@ -126,12 +144,13 @@ export class SharedFiles {
     const home = this.homeOf(path);
     if (hasLinkAbove(state, join('shared', path)))
       throw serviceError(`a folder above ${home} is a symlink: replace it with a real folder`);
+    for (const release of this.#places.releases) finishReplace(join(release, path));
     const releases = this.findUnlinked(shared);
     this.#makeFoldersAbove(path);
     if (appCopy === 'stays') this.#linkToAppFolder(path);
     const places = [...(appCopy === 'moved' ? [folder] : []), ...releases];
     for (const place of places.toSorted((one, other) => Number(other === current) - Number(one === current))) {
-      const own = place === folder ? this.asideOf(folder, path) : join(place, path);
+      const own = place === folder ? this.stagedOf(path) : join(place, path);
       const stat = statOf(own);
       if (stat?.isSymbolicLink()) {
         // A link that a person has made keeps its target.
@@ -162,24 +181,20 @@ export class SharedFiles {
   /** The user cannot move or write what root has put into a release, but can replace it with a copy. */
   #adopt(own: string): void {
     const isForeign = ['!', '-type', 'l', '!', '-uid', String(process.geteuid?.())];
-    if (tryProgram(['find', own, ...isForeign, '-print', '-quit']).output === '') return;
-    const copy = `${own}.copied-by-limpet-${process.pid}`;
-    this.#changes.onUndo(() => rmSync(copy, { recursive: true, force: true }));
-    runProgram(['cp', '-aT', own, copy]);
-    this.#changes.remove(own);
-    this.#changes.move(copy, own);
+    if (tryProgram(['find', own, ...isForeign, '-print', '-quit']).output !== '')
+      this.#changes.replace(own, (copy) => runProgram(['cp', '-aT', own, copy]));
   }
 
   #linkToAppFolder(path: string): void {
     const [home, own] = [this.homeOf(path), join(this.#places.folder, path)];
-    if (statOf(home)?.isFile() && isSameFile(home, own)) this.#changes.remove(home);
+    if (statOf(home)?.isFile() && isSameFile(home, own)) this.#remove(home);
     if (statOf(home) === undefined) this.#changes.link(home, own);
   }
 
   #unlinkHome(path: string, used: string): void {
     const home = this.homeOf(path);
     this.#changes.say(`warning: ${realOf(home)} differs from ${used}, which the app uses, and which is now ${home}`);
-    this.#changes.remove(home);
+    this.#remove(home);
   }
 
   /** They are as closed to other users as those in the app's folder. */
@@ -193,11 +208,10 @@ export class SharedFiles {
   /** Moves to `to` what it lacks of the copy that `place` has of `path`, and leaves nothing of that copy in `place`. */
   #merge(place: string, path: string, to: string): void {
     const origin = join(place, path);
-    const from = place === this.#places.folder ? this.asideOf(place, path) : origin;
+    const from = place === this.#places.folder ? this.stagedOf(path) : origin;
     const present = statOf(to);
     // A file in this folder is shared already.
-    if (isOwnLink(this.#places.state, from) && (present !== undefined || readlinkSync(from) === to))
-      this.#changes.remove(from);
+    if (isOwnLink(this.#places.state, from) && (present !== undefined || readlinkSync(from) === to)) this.#remove(from);
     else if (present === undefined) {
       this.#move(from, to);
       this.#origins.set(to, origin);
@@ -206,18 +220,17 @@ export class SharedFiles {
       const isPart = (name: string): boolean =>
         sqliteEndings.some((ending) => name.endsWith(ending) && names.has(name.slice(0, -ending.length)));
       for (const name of names) if (!isPart(name)) this.#merge(place, join(path, name), join(to, name));
-      // What the app's folder had and the app does not use is at its place in `left/` already.
-      if (from === origin) this.#changes.remove(from);
+      this.#remove(from);
     } else if (
       isSameFile(from, to) &&
       !sqliteEndings.some((end) => statOf(from + end)?.size || statOf(to + end)?.size)
     ) {
-      for (const rest of withSqliteParts(from).filter(statOf)) this.#changes.remove(rest);
+      for (const rest of withSqliteParts(from).filter(statOf).toReversed()) this.#remove(rest);
     } else {
       const wins = place === this.#places.current || origin === realOf(join(this.#places.current, path));
-      const aside = this.asideOf(wins ? 'shared' : place, path);
+      const aside = this.#asideOf(wins ? 'shared' : place, path);
       this.#changes.makeFolder(dirname(aside), 0o700);
-      if (aside !== from) this.#move(wins ? to : from, aside);
+      this.#move(wins ? to : from, aside);
       if (wins) {
         this.#move(from, to);
         this.#origins.set(to, origin);
@@ -228,8 +241,8 @@ export class SharedFiles {
     }
   }
 
-  /** SQLite may make its other files while the new service runs, so an undo moves those back too. */
+  /** SQLite may make its other files while the new service runs, so an undo moves those back too. The database goes last, to show what a kill has left. */
   #move(from: string, to: string): void {
-    for (const ending of ['', ...sqliteEndings]) this.#changes.move(from + ending, to + ending);
+    for (const ending of [...sqliteEndings, '']) this.#changes.move(from + ending, to + ending);
   }
 }

@@ -16,7 +16,9 @@ export class Units {
   isTouched = false;
 
   constructor(name: string) {
-    [this.service, this.socket, this.#gate] = [`${name}.service`, `${name}.socket`, `limpet-install-${name}.service`];
+    [this.service, this.socket] = [`${name}.service`, `${name}.socket`];
+    // The gate of an install that was killed lasts for up to a second more.
+    this.#gate = `limpet-install-${name}-${process.pid}.service`;
   }
 
   #show(property: string): string {

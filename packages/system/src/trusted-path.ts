@@ -16,12 +16,14 @@ const linksMax = 40;
 const outputOf = (program: string, ...args: string[]): string =>
   spawnSync(program, args, { env: { PATH: '/usr/bin:/bin' }, encoding: 'utf8' }).stdout ?? '';
 
-/**
- * Whether the group bits of these files, whose group is root's, let in another user. That group has nobody else, unless it has members. With
- * an access list, which ls marks with +, the bits are not the group's.
- */
+/** With an ACL, which ls marks with +, the group bits also apply to its named entries. Without getfacl, those may allow anything. */
+const hasWritingEntry = (paths: readonly string[]): boolean =>
+  /^\S{10}\+/m.test(outputOf('ls', '-ld', ...paths)) &&
+  /^(?:user|group):\d+:.w/m.test(outputOf('getfacl', '-cnp', '--', ...paths) || 'user:1:rwx');
+
+/** Whether the group's write bit of these files, whose group is root's, lets in another user. That group has nobody else, unless it has members. */
 const letsOthersIn = (...paths: readonly string[]): boolean =>
-  /^\S{10}\+/m.test(outputOf('ls', '-ld', ...paths)) || /:(?!root$)[^:\n]+$/m.test(outputOf('getent', 'group', '0'));
+  hasWritingEntry(paths) || /:(?!root$)[^:\n]+$/m.test(outputOf('getent', 'group', '0'));
 
 /**
  * Decides whether root may use an absolute path, as sshd's StrictModes does: the file and every folder above it must belong to root, and

@@ -17,12 +17,9 @@ if (run !== null) {
   markMainModule();
   // Imported dynamically, so that the app's threads do not load the whole worker.
   const { startWorker } = await compileEagerly(() => import('./start.ts'));
-  const { readiness } = await startWorker(run);
+  await startWorker(run);
   if (run.loadedFiles) (await import('./process/loaded-files.ts')).listLoadedFiles(run.loadedFiles);
   const service = process.env.LIMPET_SERVICE_NAME;
-  if (service) {
-    (await import('./process/locked-out.ts')).failStartIfLockedOut(service, process.cwd(), () => !readiness.isReady);
-    (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
-  }
+  if (service) (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
   if (service && run.runDir) (await import('./next/redirect-cache.ts')).redirectNextCache(run.runDir);
 }

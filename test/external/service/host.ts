@@ -37,7 +37,7 @@ export class TestHost {
       return ended;
     };
     await this.#booted();
-    await this.run('cp -a /srv/npm ~/.npm');
+    await this.run('cp -a /srv/npm ~/.npm\napt-get install -y acl');
   }
 
   async remove(): Promise<void> {

@@ -12,7 +12,7 @@ afterAll(() => host.remove(), setupMs);
 /** The names, owners and modes of all that an install may change. */
 const machineState = (folder: string): Promise<string> =>
   host.run(
-    `find /etc/systemd/system /etc/limpet /usr/local ${folder} -name node_modules -prune -o -printf '%p %u %g %m %l\\n' | sort\nls /var/lib\ncat /etc/passwd /etc/systemd/system/*.socket`,
+    `find /etc/systemd/system /etc/limpet /usr/local ${folder} -name node_modules -prune -o -printf '%p %u %g %m %l\\n' | sort\ngetfacl -sp ${folder} ${folder}/.env\nls /var/lib\ncat /etc/passwd /etc/systemd/system/*.socket`,
   );
 
 describe('an app with files of its own', () => {
@@ -50,8 +50,9 @@ describe('an app with files of its own', () => {
   });
 
   test('has the remedy in the journal when a private file was replaced, or SQLite is refused', async () => {
-    await blog.run('chown root: .env\nchmod a-w shop.db\nsystemctl restart blog');
-    await host.until('journalctl -u blog -p warning | grep "may not read .env.*limpet service install"');
+    await blog.run('install -m 600 /dev/null uploads/late\nchmod a-w shop.db\nsystemctl restart blog');
+    await blog.get('/uploads/late');
+    await host.until('journalctl -u blog -p warning | grep "may not read uploads/late.*limpet service install"');
     await blog.put('/rows/refused');
     await host.until('journalctl -u blog -p warning | grep "SQLite cannot write.*--writable"');
     await blog.run('limpet service install');
@@ -76,7 +77,7 @@ describe('an app with files of its own', () => {
       'bytes of /uploads/a',
       'a b',
     ]);
-    expect(await host.run('ls -A /var/lib/blog')).toBe('closed.json\nlimpet\nshared');
+    expect(await host.run('ls -A /var/lib/blog')).toBe('limpet\nshared');
   });
 
   test('keeps its ports from another service, also while it is stopped', async () => {
@@ -132,7 +133,7 @@ describe('an app with files of its own', () => {
 
 describe('the data and the secrets of a service', () => {
   const app = appAt(host, '/srv/diary', 8170);
-  const files = ['.env', 'limpet.config.yaml', 'uploads/a', 'shop.db', '/var/lib/diary/shared/shop.db'];
+  const files = ['.env', 'uploads/a', 'shop.db', '/var/lib/diary/shared/shop.db'];
   const readableBy = (user: string, paths = files): Promise<string> =>
     app.run(`for path in ${paths.join(' ')}; do ! runuser -u ${user} -- test -r $path || echo $path; done`);
 
@@ -157,12 +158,15 @@ describe('the data and the secrets of a service', () => {
       '.env.committed',
       '/var/lib/diary',
       'inner/.env',
-      'limpet.config.yaml',
+      'team.env',
       'uploads',
     ]);
     expect(output).toContain('warning: all users can read /etc/diary.env. Limpet does not change permissions outside');
-    expect(output).toMatch(/all users can read \/srv\/diary\/team\.env.*setfacl -m u:diary:r /);
-    expect(await app.run('stat -c %a:%G /etc/diary.env team.env')).toBe('644:root\n644:team');
+    expect(await app.run('stat -c %a:%G /etc/diary.env team.env')).toBe('644:root\n640:team');
+    expect([await readableBy('diary', ['team.env']), await readableBy('mate', ['team.env'])]).toEqual([
+      'team.env',
+      'team.env',
+    ]);
     await host.run('systemctl restart diary');
     expect([await readableBy('nobody'), await readableBy('mate')]).toEqual(['', 'uploads/a']);
     expect([await app.get('/secret'), await app.put('/uploads/b'), await app.get('/rows')]).toEqual([
@@ -193,67 +197,183 @@ describe('the data and the secrets of a service', () => {
     await draft.create();
     await draft.run('echo A=1 | tee .env.committed >.env.private\ngit init -q && git add .env.committed .env.private');
     await draft.run('chmod 644 .env && chmod 600 .env.private && echo "idle: 1h" >limpet.config.yaml');
-    await draft.run(`${draft.install}\nlimpet service uninstall\n${draft.install} --name sketch`);
-    await draft.run('limpet service uninstall\nmv /srv/draft /srv/journal');
-    // The former app can write its list, and name a file there that the new user cannot look at.
-    await host.run('cd /var/lib/sketch\ninstall -o sketch -g sketch -m 600 /dev/null own && touch -d @384 own');
-    await host.run(`sed -i 's|:{|&"../../var/lib/sketch/own":384,|g' /var/lib/sketch/closed.json`);
-    await journal.run(`${journal.install} --git`);
+    await draft.run(`${draft.install}\nlimpet service uninstall\ncp -r . /srv/journal`);
+    await journal.run(`${journal.install} --git\nlimpet service install`);
     expect(await journal.get('/secret')).toBe('private');
-    expect(await journal.run('stat -Lc %a:%G .env limpet.config.yaml')).toBe('640:journal\n640:journal');
-    expect(await sharedBy('journal')).toEqual(['.env', '.env.private', '?limpet.config.yaml', 'uploads']);
+    expect(await sharedBy('journal')).toContain('?limpet.config.yaml');
     await journal.push('echo A=2 >.env.committed');
     expect(await host.run('cat /var/lib/journal/current/.env.committed')).toBe('A=2');
     await journal.run('limpet service uninstall');
+
+    await draft.run(`${draft.install} --name sketch --git`);
+    expect(await sharedBy('sketch')).toEqual(['.env', '.env.private', '?limpet.config.yaml', 'uploads']);
+    await draft.run('limpet service uninstall');
   });
 
-  test.each(['draft', 'letters'])(
-    'stay shared if a person has closed them in another folder as an earlier install did, and the name is %s',
-    async (name) => {
-      const other = appAt(host, `/srv/other-${name}`, 8170);
-      await other.create();
-      await other.run('echo A=1 >.env.committed && chgrp sketch .env.committed && chmod 640 .env.committed');
-      await other.run(`git init -q && git add .env.committed\n${other.install} --name ${name} --git`);
-      expect(await sharedBy(name)).toContain('.env.committed');
-      await other.run('limpet service uninstall');
-    },
-  );
-
-  test('count as closed by the install in a copy of the folder, but not in a new checkout', async () => {
-    const [memo, copy] = [appAt(host, '/srv/memo', 8170), appAt(host, '/srv/memo-copy', 8170)];
-    await memo.create();
-    await memo.run('echo A=1 | tee .env.committed >.env.other\ngit init -q && git add .env.committed .env.other');
-    await memo.run(`chmod 644 .env\n${memo.install}\nlimpet service uninstall\ncp -a . /srv/memo-copy`);
-    await copy.run(`install -m 640 /srv/memo/.env.other .env.other\n${copy.install} --name memo --git`);
-    expect(await sharedBy('memo')).toEqual(['.env', '.env.other', 'uploads']);
-    await copy.run('limpet service uninstall');
-  });
-
-  test('count as closed by the install after an edit, but not after a person has replaced and closed them', async () => {
+  test('that 5.0.0 has closed survive an upgrade, a push, sed -i and a reboot', async () => {
     const log = appAt(host, '/srv/log', 8170);
-    await log.create();
-    await log.run(`echo A=1 | tee .env.edited >.env.replaced\n${log.install}\nlimpet service uninstall`);
-    await log.run('echo B=1 >>.env.edited && install -m 640 .env.edited .env.replaced');
-    await log.run(`git init -q && git add .env.edited .env.replaced\n${log.install} --git`);
-    expect(await sharedBy('log')).toEqual(['.env', '.env.replaced', 'uploads']);
-    await log.run('limpet service uninstall');
+    await log.create('/srv/5.0.0.tgz');
+    await log.run(`echo A=1 >.env.committed && echo "idle: 1h" >limpet.config.yaml && echo key >signing && chmod 600 signing
+      echo signing >>.gitignore && git init -q && git add .env.committed && useradd writer && chown -R writer: .
+      ${log.install} --writable uploads --writable shop.db\ngrep .env.committed /var/lib/log/closed.json`);
+    expect([await log.put('/rows/a'), await log.get('/')]).toEqual(['saved', 'visit 1']);
+
+    await log.run(
+      `cp /srv/shop/${tarballName} limpet.tgz\nrm -r node_modules/limpet package-lock.json\nnpm install\nnpx limpet upgrade`,
+    );
+    await log.run('npx limpet service install --git\nlimpet service install\ntest ! -e /var/lib/log/closed.json');
+    expect(await sharedBy('log')).toEqual(['.env', '?limpet.config.yaml', 'shop.db', 'signing', 'uploads']);
+    await log.push('echo A=2 >.env.committed\necho "idle: 2h" >limpet.config.yaml');
+    await log.run('runuser -u writer -- sed -i s/private/private/ .env');
+    await host.reboot();
+    expect(await host.run('cd /var/lib/log/current\ncat .env.committed limpet.config.yaml')).toBe('A=2\nidle: 2h');
+    expect([await log.get('/secret'), await log.get('/rows'), await log.get('/')]).toEqual(['private', 'a', 'visit 2']);
+    await log.run('! runuser -u nobody -- test -r .env\nlimpet service uninstall');
   });
 
-  test("keep the app from starting without its secrets if their owner's sed -i has locked it out", async () => {
-    const [first, notes] = [appAt(host, '/srv/notes', 8170), appAt(host, '/srv/notes-copy', 8170)];
-    await first.create();
-    await first.run(`useradd editor && chmod 644 .env && chown -R editor: .\n${first.install}`);
-    await first.run('runuser -u editor -- sed -i s/private/private/ .env');
-    expect(await first.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
-    // The same holds in a copy of the folder, even for a file that was edited since the last install.
-    await first.run('limpet service install\nlimpet service uninstall\ncp -a . /srv/notes-copy');
-    await notes.run(`runuser -u editor -- sed -i '$aB=1' .env\n${notes.install} --name notes`);
-    await notes.run('runuser -u editor -- sed -i s/private/changed/ .env');
-    expect(await notes.refusal('limpet restart', 1)).toMatch(/may\s+not\s+read\s+\.env/);
-    expect(await notes.get('/secret')).toBe('private');
-    await notes.run('limpet service install\nlimpet restart');
-    expect(await notes.get('/secret')).toBe('changed');
-    await notes.run('limpet service uninstall');
+  describe('with a .env that its owner edits', () => {
+    const notes = appAt(host, '/srv/notes', 8170);
+    const remedy = /may\s+not\s+read\s+\/srv\/notes\/\.env.*service\s+install/s;
+
+    test('stay readable for the app after sed -i', async () => {
+      await notes.create();
+      await notes.run(`useradd editor && chmod 644 .env && chown -R editor: .
+        ${notes.install} --writable uploads --job 'queue: sleep 1000' --job 'report: 17 3 1 1 * touch uploads/ran'`);
+      await notes.run('runuser -u editor -- sed -i s/private/changed/ .env\nlimpet restart');
+      expect([await notes.get('/secret'), await notes.run('stat -c %U:%G .env')]).toEqual(['changed', 'editor:editor']);
+    });
+
+    test('start no new process after chmod 600, and the old ones keep running', async () => {
+      const pids = (): Promise<string> => host.run('pgrep -u notes -f "app.mjs|sleep 1000"');
+      const before = await pids();
+      await notes.run('chmod 600 .env');
+      for (const command of ['restart', 'restart --no-trial', 'restart queue', 'restart report', 'deploy', 'run true'])
+        expect(await notes.refusal(`limpet ${command}`), command).toMatch(remedy);
+      expect([await pids(), await notes.get('/secret')]).toEqual([before, 'changed']);
+      await notes.run('limpet kill queue');
+      await host.until('journalctl -u notes | grep "queue cannot be started.*may not read"');
+      await notes.run('! systemctl restart notes\ntest ! -e uploads/ran');
+      await notes.run('limpet service install');
+      expect([await notes.get('/secret'), await notes.run('getfacl -c .env | grep ^group')]).toEqual([
+        'changed',
+        'group::---',
+      ]);
+    });
+
+    test('start after chmod 600 if the unit loads that file', async () => {
+      host.write('/etc/systemd/system/notes.service.d/env.conf', '[Service]\nEnvironmentFile=/srv/notes/.env\n');
+      await notes.run('chmod 600 .env\nsystemctl daemon-reload\nsystemctl restart notes\nlimpet restart');
+      expect(await notes.get('/secret')).toBe('changed');
+      await notes.run('rm -r /etc/systemd/system/notes.service.d\nlimpet service uninstall');
+    });
+
+    test('start no --as-is command after chmod 600', async () => {
+      await notes.run(
+        `npx limpet service install --as-is 'node app.mjs' --port 8170 --admin-port 8171\nchmod 600 .env`,
+      );
+      expect(await notes.refusal('limpet restart')).toMatch(remedy);
+      await notes.run('! systemctl restart notes\nlimpet service uninstall');
+    });
+  });
+});
+
+describe('two sites on one server', () => {
+  const [till, wine] = [appAt(host, '/srv/till/server', 8180), appAt(host, '/srv/wine', 8182)];
+  const files = '/srv/till/.git/config /srv/till/server/app.mjs /srv/till/server/config/production.json';
+  const countReadable = async (user: string, paths = files): Promise<number> =>
+    Number(await host.run(`for path in ${paths}; do ! runuser -u ${user} -- test -r $path || echo; done | wc -l`));
+  const warning = /user\s+of\s+wine\s+can\s+read\s+\/srv\/till/;
+
+  test("cannot read each other's checkouts, without a restart, and other users notice no change", async () => {
+    await till.create();
+    await till.run(
+      `mkdir config && echo {} >config/production.json && git init -q .. && git add app.mjs\n${till.install} --name till`,
+    );
+    const started = await host.run('systemctl show -p InvocationID till');
+    await wine.create();
+    await host.run('mv /usr/bin/getfacl /srv');
+    expect(await wine.refusal(wine.install).finally(() => host.run('mv /srv/getfacl /usr/bin'))).toMatch(
+      /apt-get\s+install\s+acl.*Nothing was changed/s,
+    );
+    await wine.run(wine.install);
+    expect(await Promise.all(['till', 'wine', 'www-data'].map((user) => countReadable(user)))).toEqual([3, 0, 3]);
+    expect(await countReadable('till', '/srv/wine/app.mjs')).toBe(0);
+    expect(await host.run('systemctl show -p InvocationID till')).toBe(started);
+  });
+
+  test('stay apart after chmod 755, and the status warns after chmod 705 until the next install of either', async () => {
+    expect(await till.run('chmod 755 ..\nlimpet status')).not.toMatch(warning);
+    expect(await countReadable('wine')).toBe(0);
+    expect(await till.run('chmod 705 ..\nlimpet status')).toMatch(warning);
+    expect(await host.run('cd /\nlimpet status')).toMatch(warning);
+    await wine.run('limpet service install');
+    expect([await countReadable('wine'), await countReadable('www-data')]).toEqual([0, 3]);
+    expect(await till.run('limpet status')).not.toMatch(warning);
+  });
+
+  test('both keep their access if one is inside the checkout of the other, or names a folder of it', async () => {
+    await wine.run(
+      'mkdir /srv/till/public && echo page >/srv/till/public/a.txt\nlimpet service install --static /srv/till/public',
+    );
+    expect(await wine.get('/a.txt')).toBe('page');
+    await wine.run('limpet service install --drop static');
+    expect(await countReadable('wine')).toBe(0);
+    await wine.run(`limpet service uninstall\ncp -a /srv/wine /srv/till/wine\ncd /srv/till/wine\n${wine.install}`);
+    expect([await wine.get('/secret'), await countReadable('wine')]).toEqual(['private', 3]);
+    await host.run('limpet service uninstall --service wine');
+  });
+
+  test('are kept apart inside a checkout that tracks neither', async () => {
+    await wine.run(`git init -q /srv\n${wine.install}\nrm -r /srv/.git`);
+    expect(await countReadable('till', '/srv/wine/app.mjs')).toBe(0);
+    await wine.run('limpet service uninstall');
+  });
+
+  test('need a chmod on a file system without ACLs', async () => {
+    await host.run(
+      'mkdir /srv/plain && mount -t ramfs -o mode=755 ramfs /srv/plain && mkdir -p /srv/plain/site/public',
+    );
+    const install =
+      'cd /srv/plain/site\nnode /srv/wine/node_modules/limpet/bin/limpet.js service install --static public --port 8184 --admin-port 8185';
+    const [, remedy = ''] = /run: (.*)/.exec(await host.refusal(install)) ?? [];
+    await host.run(`${remedy}\n${install}`);
+    expect([
+      await countReadable('till', '/srv/plain/site/public'),
+      await countReadable('site', '/srv/plain/site/public'),
+    ]).toEqual([0, 1]);
+    await host.run('limpet service uninstall --service site\nlimpet service uninstall --service till');
+  });
+});
+
+describe('a site that is built under umask 027', () => {
+  const pages = appAt(host, '/srv/pages', 8190);
+  const build = 'rm -rf public && mkdir public && cp page.html public/index.html';
+
+  test('publishes what the group may read, and shares neither its build nor a virtual environment', async () => {
+    await host.run(`umask 027 && mkdir -p /srv/pages/{.venv,public/drafts} && cd /srv/pages && echo first | tee page.html >public/index.html
+      echo note | tee public/tokens.txt public/drafts/offer.html >.venv/pyvenv.cfg && chmod g= public/{tokens.txt,drafts}
+      printf 'public\\n.venv\\n' >.gitignore`);
+    const output = await pages.run(
+      `node /srv/wine/node_modules/limpet/bin/limpet.js service install --static public --port 8190 --admin-port 8191 --git --build '${build}'`,
+    );
+    expect(output.match(/warning.*/g)).toEqual([
+      expect.stringContaining('public/drafts, /srv/pages/public/tokens.txt'),
+    ]);
+    expect(await Promise.all(['/', '/tokens.txt', '/drafts/offer.html'].map(pages.get))).toEqual([
+      'first',
+      expect.not.stringContaining('note'),
+      expect.not.stringContaining('note'),
+    ]);
+    await host.run('git init -qb main /srv/pages-work && mkdir /var/lib/pages/.npm');
+    await pages.push('echo second >page.html');
+    expect(await pages.get('/')).toBe('second');
+  });
+
+  test('refuses a push whose build a shared path would discard', async () => {
+    await host.run('echo public >>/var/lib/pages/shared.txt');
+    expect(await pages.push('echo third >page.html')).toMatch(/own files in place of public.*git has exited with 1/s);
+    expect(await pages.get('/')).toBe('second');
+    await pages.run('limpet service uninstall');
   });
 });
 

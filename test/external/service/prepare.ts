@@ -39,6 +39,7 @@ const earlierReleases = {
   '2.0.0': '83693867',
   '3.0.0': 'fa1bc10e',
   '4.0.0': '841274b9',
+  '5.0.0': '1bd42a9a',
 };
 
 /** Runs a line for bash on this machine, with `args` as `$1` and so on. */
@@ -116,7 +117,7 @@ export async function writeFiles(folder: string): Promise<string> {
   for (const [name, commit] of Object.entries(earlierReleases))
     cpSync(await buildRelease(folder, commit), join(srv, `${name}.tgz`));
   cpSync(join(repositoryRoot, 'test/external/service/load.mjs'), join(srv, 'load.mjs'));
-  for (const tarball of ['4.0.0.tgz', '3.0.0.tgz', 'former.tgz'])
+  for (const tarball of ['5.0.0.tgz', '4.0.0.tgz', '3.0.0.tgz', 'former.tgz'])
     await cachePackages(folder, srv, shopManifest, join(srv, tarball), 'express', 'express-session');
   const own = [join(srv, 'shop', tarballName), 'express', 'express-session', ...queuePackages.split(' ')];
   await cachePackages(folder, srv, shopManifest, ...own);

@@ -5,7 +5,7 @@ const serverSteps = [
   'npx limpet service install app.mjs --nodes 4 --domain shop.example --preset production --compress',
   'limpet service install --writable uploads --writable shop.db',
   'limpet service install --admin-port 9190 --health-path /healthz',
-  'apt-get update && apt-get install -y certbot',
+  'apt-get update && apt-get install -y acl certbot',
   'certbot renew --dry-run',
   'systemctl disable --now caddy',
   'limpet service install --domain shop.example',
@@ -43,7 +43,7 @@ const serverSteps = [
 /** The backup and the restore of docs/backups.md. */
 const backupSteps = [
   'apt-get install -y cron sqlite3',
-  'apt-get install -y git certbot',
+  'apt-get install -y acl git certbot',
   'install /srv/shop/node_modules/limpet/docs/deploy/backup-shop /usr/local/sbin/',
   'backup-shop',
   "echo '17 3 * * * root /usr/local/sbin/backup-shop' >/etc/cron.d/backup-shop",
@@ -55,7 +55,7 @@ const backupSteps = [
 
 /** The steps of docs/multiple-apps.md. */
 const siteSteps = [
-  'apt-get install -y haproxy && systemctl disable --now haproxy',
+  'apt-get install -y acl haproxy && systemctl disable --now haproxy',
   'cd /srv/wiki && npx limpet service install app.mjs --domain wiki.example',
   "cd /srv/blog && npx limpet service install --as-is 'gunicorn --threads 4 -b 127.0.0.1:$PORT blog.wsgi' --domain blog.example",
   'cd /srv/docs && npx limpet service install --static public --domain docs.example',

@@ -8,6 +8,7 @@ import { readServices, type Service, userOf } from '@limpet/service/installed-se
 import { findAccount, isRoot } from '@limpet/service/machine';
 import { addressesOfSocket } from '@limpet/service/ports';
 import { askStatus, parseResult } from '@limpet/service/run-as-user';
+import { warnOfOpenFolder } from '@limpet/service/sites-apart';
 import { Units } from '@limpet/service/units';
 import { findUpgradeWarnings } from '@limpet/service/upgrade-advice';
 import type { Status } from '@limpet/supervisor';
@@ -62,7 +63,7 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
   const [[domain], [socket = null]] = [domainsOf(service), addressesOfSocket(name)];
   const state = states[new Units(name).state] ?? 'stopped';
   const address = domain === undefined ? socket : `https://${domain}/`;
-  const [front] = findFrontWarnings(service).map(withoutLabel);
+  const [front] = [...findFrontWarnings(service), ...warnOfOpenFolder(service)].map(withoutLabel);
   const known = { name, address, state, nodes: null, jobs: null, memoryBytes: null, warning: front ?? null };
   if (state === 'failed' || state === 'starting') return { ...known, warning: `see journalctl -u ${name}` };
   if (state !== 'running') return known;

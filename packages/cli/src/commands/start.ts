@@ -26,6 +26,7 @@ import {
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '@limpet/drill/endpoint';
 import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
+import { assertDataIsInPlace } from '@limpet/service/installed-services';
 import {
   type ClusterLog,
   filterByLevel,
@@ -81,6 +82,7 @@ export const start: Command = {
 };
 
 async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
+  assertDataIsInPlace(call.environment.LIMPET_SERVICE_NAME);
   const wanted = await readWanted(call, true);
   const endpoint = consumeEndpoint(process.env);
   const planner = await openPlanner(wanted, {

@@ -5,6 +5,7 @@ import { ago, count, formatAge, formatShare } from '@limpet/cli-base/terminal/un
 import { LimpetError, ownSessionsText } from '@limpet/core';
 import { findFrontWarnings } from '@limpet/service/front/haproxy';
 import { readServices } from '@limpet/service/installed-services';
+import { warnOfOpenFolder } from '@limpet/service/sites-apart';
 import { findUpgradeWarnings } from '@limpet/service/upgrade-advice';
 import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
 import { formatJobs } from '../output/format-jobs.ts';
@@ -31,8 +32,9 @@ export const status = clientCommand({
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;
         const warnings = isUpgrading(found) ? [] : await findUpgradeWarnings(runDir);
-        const front = findFrontWarnings(readServices().find((one) => one.runDir === runDir));
-        call.screen.lines([...formatStatus({ ...found, admin: { url } }), ...front, ...warnings]);
+        const service = readServices().find((one) => one.runDir === runDir);
+        const ofService = [...findFrontWarnings(service), ...warnOfOpenFolder(service)];
+        call.screen.lines([...formatStatus({ ...found, admin: { url } }), ...ofService, ...warnings]);
       }
       return 0;
     } catch (error) {

@@ -391,6 +391,12 @@ export const errorTable = {
     status: 400,
     text: 'the cluster did not carry out the command: {why}',
   },
+  LIMPET_ENV_CLOSED: {
+    fault: 'operator',
+    retryable: false,
+    status: 409,
+    text: 'the app may not read {file}, and must not start without its variables. To allow it, run as root: limpet service install --name {service}',
+  },
   LIMPET_SESSION_OPTION: { fault: 'app', retryable: false, status: null, text: 'session(): {problems}' },
   LIMPET_UPDATE_ASYNC: {
     fault: 'app',

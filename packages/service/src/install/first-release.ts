@@ -1,11 +1,11 @@
-import { mkdirSync, readdirSync, realpathSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readdirSync, readlinkSync, realpathSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isInside, withSqliteParts } from '../app-files.ts';
-import { type Changes, statOf } from '../changes.ts';
+import { type Changes, draftOf, statOf } from '../changes.ts';
 import { repositoryOf, stateFolderOf } from '../installed-services.ts';
 import { runProgram, tryProgram } from '../machine.ts';
 import type { OwnFiles } from '../own-files.ts';
-import { besideRelease, firstRelease, recordMade } from '../push/release-record.ts';
+import { besideRelease, firstRelease, listFiles, recordMade } from '../push/release-record.ts';
 import { receiveSettings } from '../push/repository.ts';
 import type { ServicePlan } from '../service-files.ts';
 import { limited } from './ask-limpet.ts';
@@ -15,24 +15,29 @@ import { copyNextCaches } from './next-builds.ts';
 export function prepareReleases({ name, folder, runDir }: ServicePlan, own: OwnFiles, changes: Changes): void {
   const state = stateFolderOf(name);
   const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
-  if (statOf(repositoryOf(name)) === undefined) {
-    changes.onUndo(() => remove(repositoryOf(name)));
-    runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)]);
-  }
+  if (statOf(repositoryOf(name)) === undefined)
+    changes.replace(repositoryOf(name), (draft) =>
+      runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', draft]),
+    );
   for (const setting of receiveSettings)
     tryProgram(['git', `--git-dir=${repositoryOf(name)}`, 'config', setting, 'true'], limited);
-  if (statOf(join(state, 'current')) !== undefined) return;
-  const first = join(state, 'releases', firstRelease);
-  const source = realpathSync(folder);
+  const [current, first] = [join(state, 'current'), join(state, 'releases', firstRelease)];
+  // A killed install may have left the link without its release.
+  if (statOf(current)?.isSymbolicLink() && readlinkSync(current) === first && statOf(first) === undefined)
+    remove(current);
+  if (statOf(current) !== undefined) return;
+  const [source, draft] = [realpathSync(folder), draftOf(join(state, firstRelease))];
   const shared = own.shared.flatMap(({ path }) => withSqliteParts(path));
   for (const path of [first, besideRelease('made', first)]) changes.makeFolder(dirname(path));
   // Without the link, a release of this name may be all that is left of the app's files.
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
-  changes.onUndo(() => [join(state, 'current'), first, besideRelease('made', first)].forEach(remove));
-  copyWithout(['.git', '.limpet', ...shared], source, first);
-  copyNextCaches(runDir, source, first);
-  recordMade(first);
-  symlinkSync(first, join(state, 'current'));
+  changes.onUndo(() => [current, first, draft, besideRelease('made', first)].forEach(remove));
+  remove(draft);
+  copyWithout(['.git', '.limpet', ...shared, ...own.closed], source, draft);
+  copyNextCaches(runDir, source, draft);
+  recordMade(first, listFiles(draft));
+  symlinkSync(first, current);
+  renameSync(draft, first);
   changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);
 }
 

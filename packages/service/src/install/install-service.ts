@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '@limpet/core';
 import { giveTo } from '../access.ts';
@@ -16,6 +17,7 @@ import { ignoreSignals } from '../push/push-lock.ts';
 import { adoptRestored, findRestoredOwner } from '../restored-folder.ts';
 import { resolveSafely } from '../root-changes.ts';
 import { type ServicePlan, unitsFolder } from '../service-files.ts';
+import { keepSitesApart } from '../sites-apart.ts';
 import { Units } from '../units.ts';
 import { assertCanRun, checkSettings } from './ask-limpet.ts';
 import { prepareReleases } from './first-release.ts';
@@ -71,7 +73,9 @@ export async function installService(
 
 async function applyChanges(install: InstallContext): Promise<Served> {
   const { plan, named, namesApp, units, changes } = install;
+  const wasInterrupted = markUnfinished(install);
   const { account, formerOwner } = prepareUser(install);
+  keepSitesApart(plan, changes);
   provideLimpet(install);
   const own = new OwnFiles(plan, named, account, changes);
   const readsMore = own.openForReading(formerOwner);
@@ -99,9 +103,18 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   runProgram(['systemctl', 'daemon-reload']);
   own.closeToOthers();
 
-  const served = startService(install, account, files.hasNewUnit || readsMore || writesMore);
+  const served = startService(install, account, wasInterrupted || files.hasNewUnit || readsMore || writesMore);
   if (namesApp) asUser(account, () => assertServes(plan, appFile, served));
   return served;
+}
+
+/** Returns whether an install was killed since the boot. It may have written settings with which the service has not started yet. */
+function markUnfinished({ plan, changes }: InstallContext): boolean {
+  const mark = `/run/limpet-install-${plan.name}`;
+  const wasMarked = readPresent(mark) !== null;
+  changes.write(mark, '');
+  changes.onCommit(() => rmSync(mark));
+  return wasMarked;
 }
 
 /** Makes the service's user, and passes the service's data on to that user. `formerOwner` has had the app's files so far. */

@@ -1,9 +1,9 @@
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { printable } from '@limpet/core';
 import { listCacheFolders } from '@limpet/worker/next-cache';
 import { isInside, outermost, pathBelow, walk, withSqliteParts } from '../app-files.ts';
-import { type Changes, realOf, statOf } from '../changes.ts';
+import { type Changes, finishReplace, realOf, statOf } from '../changes.ts';
 import { dataFolderPattern, isDatabaseFile, isUploadFolder } from '../file-kinds.ts';
 import { runProgram } from '../machine.ts';
 import { isNextOutput, pathInNextBuild } from '../next-output.ts';
@@ -48,11 +48,11 @@ function findDataInBuild({ state, current }: SharedPlaces, path: string): readon
 }
 
 /** Copies the folder or file `from` to `to`, except the paths in `skipped`. */
-function copyWithout(from: string, to: string, skipped: readonly string[], changes: Changes): void {
+function copyWithout(from: string, to: string, skipped: readonly string[]): void {
   if (skipped.includes(from)) return;
   if (!skipped.some((one) => isInside(one, from))) return void runProgram(['cp', '-aT', from, to]);
-  changes.makeFolder(to);
-  for (const name of readdirSync(from)) copyWithout(join(from, name), join(to, name), skipped, changes);
+  mkdirSync(to);
+  for (const name of readdirSync(from)) copyWithout(join(from, name), join(to, name), skipped);
 }
 
 /**
@@ -62,6 +62,7 @@ function copyWithout(from: string, to: string, skipped: readonly string[], chang
 export function unshareNextOutput(places: SharedPlaces, path: string, data: readonly string[], changes: Changes): void {
   const { state, releases, current } = places;
   const home = join(state, 'shared', path);
+  for (const release of releases) finishReplace(join(release, path));
   const linked = releases.filter((release) => isOwnLink(state, join(release, path)));
   // Nothing tells which release has rendered a cached page, and Next.js fills these folders again.
   const inside = pathInNextBuild(current, path) ?? '';
@@ -69,14 +70,16 @@ export function unshareNextOutput(places: SharedPlaces, path: string, data: read
   const sources = linked.map((release) => realOf(join(release, path)));
   for (const [at, release] of linked.entries()) {
     const [own, source = null] = [join(release, path), sources[at]];
-    changes.remove(own);
-    changes.onUndo(() => rmSync(own, { recursive: true, force: true }));
-    if (source === null || caches.some((cache) => isInside(inside, cache))) continue;
+    if (source === null || caches.some((cache) => isInside(inside, cache))) {
+      changes.remove(own);
+      changes.onUndo(() => rmSync(own, { recursive: true, force: true }));
+      continue;
+    }
     const skipped = [
       ...data.flatMap((one) => pathBelow(path, one) ?? []),
       ...caches.flatMap((cache) => pathBelow(inside || '.', cache) ?? []),
     ].flatMap((one) => withSqliteParts(one).map((part) => join(source, part)));
-    copyWithout(source, own, skipped, changes);
+    changes.replace(own, (copy) => copyWithout(source, copy, skipped));
   }
   const stays = statOf(home) === undefined ? '' : ` The old copy stays in ${home}`;
   const shared = data.length === 0 ? '' : `, and has the shared ${data.join(', ')}`;

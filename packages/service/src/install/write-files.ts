@@ -88,7 +88,8 @@ export function writeRecord(
 ): void {
   const { addresses, stopSeconds, hookCommand, ...service } = plan;
   const record = recordFileOf(service.name);
+  // First, because only the former record shows that the present launcher is this service's.
+  installLauncher(written.launcher, installed, changes);
   changes.makeFolder(dirname(record));
   changes.write(record, formatRecord({ ...service, ...written }));
-  installLauncher(written.launcher, installed, changes);
 }

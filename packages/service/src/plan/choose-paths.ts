@@ -1,12 +1,13 @@
 import { realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { parseStaticFolder } from '@limpet/config';
+import type { NamedFiles } from '../app-files.ts';
 import { isInside, pathBelow } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { httpsFolderOf } from '../https/domains.ts';
 import type { Service } from '../installed-services.ts';
 import { type Account, asUser } from '../machine.ts';
-import type { NamedFiles } from '../own-files.ts';
 import { isAppCode, isInPackage, isListable } from '../shared-files.ts';
 import { type AppWords, findAppFile } from './choose-app.ts';
 import type { Place } from './choose-place.ts';
@@ -76,7 +77,14 @@ function findNamedFiles(
     inside: files.flatMap(({ inside }) => inside ?? []),
     outside: files.flatMap(({ path, inside }) => (inside === null ? path : [])),
     allOutside: all.flatMap(({ path, inside }) => (inside === null ? path : [])),
-    secrets: all.filter(({ option }) => ['config', 'envFile', 'tlsKey'].includes(option)).map(({ path }) => path),
+    envFiles: settings.envFile,
+    served: settings.static.flatMap((text) => {
+      const [top, served] = [folder, parseStaticFolder(text).folder].map((path) => realOf(path) ?? path) as [
+        string,
+        string,
+      ];
+      return isInside(top, served) ? '.' : (pathBelow(top, served) ?? pathBelow(folder, served) ?? []);
+    }),
     secretFile: secret === undefined ? null : { path: secret.path, isConfirmed: isConfirmed(secret.path) },
   };
 }

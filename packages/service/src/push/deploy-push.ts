@@ -59,6 +59,7 @@ const steps: readonly Step[] = [
   // A build may migrate a shared database, so this check comes first.
   ({ pending, pushWords }) => !pending.check.refusesPush('before the build', pushWords),
   build,
+  keepBuild,
   linkShared,
   recordBuild,
   checkStart,
@@ -140,6 +141,11 @@ async function build(push: UnpackedPush): Promise<boolean> {
   const { repository, commit, release } = push;
   const failure = await buildRelease(push, release, repository.listFiles(commit));
   return failure === null || refuse(push, failure);
+}
+
+function keepBuild(push: UnpackedPush): boolean {
+  const problem = push.links.findDiscardedBuild();
+  return problem === null || refuse(push, problem);
 }
 
 function recordBuild({ release }: UnpackedPush): boolean {

@@ -90,7 +90,8 @@ function writeRecord(file: string, paths: readonly string[]): void {
   writeWhole(file, paths.map(lineOf).join(''));
 }
 
-export const recordMade = (release: string): void => writeRecord(besideRelease('made', release), listFiles(release));
+export const recordMade = (release: string, files = listFiles(release)): void =>
+  writeRecord(besideRelease('made', release), files);
 
 export function recordNamed(release: string, paths: readonly string[]): void {
   const before = readRecord('named', release);

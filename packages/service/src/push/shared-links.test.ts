@@ -46,3 +46,25 @@ describe('a pushed file in a shared folder', () => {
     expect(readFileSync(logo, 'utf8')).toBe('uploaded');
   });
 });
+
+describe('a build that replaces the link to a shared folder', () => {
+  const buildWith = (script: string) => {
+    const { links, release } = pushLogo('first');
+    execFileSync('sh', ['-ec', script], { cwd: release });
+    return links.findDiscardedBuild();
+  };
+
+  test('is refused if the link would discard a file that it has made', () => {
+    expect(buildWith('rm uploads && mkdir -p uploads/a && echo built >uploads/a/page.html')).toMatch(
+      /own files in place of uploads.*delete its line in .*shared\.txt/,
+    );
+  });
+
+  test.each([
+    'rm uploads',
+    'rm uploads && mkdir -p uploads/empty && touch uploads/.gitkeep',
+    'cp -rL uploads copy && rm uploads && mv copy uploads',
+  ])('loses nothing after %s', (script) => {
+    expect(buildWith(script)).toBeNull();
+  });
+});

@@ -1,8 +1,8 @@
 import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hasLinkAbove, isInside, sqliteEndings } from '../app-files.ts';
+import { hasLinkAbove, isInside, isPlaceholder, listed, sqliteEndings } from '../app-files.ts';
 import { Changes, draftOf, realOf, statOf } from '../changes.ts';
-import { holdsCode, isSameFile, readSharedList } from '../shared-files.ts';
+import { holdsCode, isSameFile, readSharedList, sharedListOf } from '../shared-files.ts';
 import type { Handover } from './handover.ts';
 import {
   appDirOf,
@@ -49,6 +49,8 @@ export class SharedLinks {
   readonly #named: readonly string[] | null;
   readonly #handover: Handover;
   readonly #tracked: readonly string[];
+  /** The paths that have got a link, except those for which a release's own file is welcome. */
+  readonly #linked = new Set<string>();
   /** From then on, the release's own files may be data. */
   #hasServed = false;
   /** The pushed files in whose place the release has a shared file with other content. */
@@ -81,11 +83,26 @@ export class SharedLinks {
       if (this.#named !== null && holdsCode(path, this.#tracked, this.#named))
         this.#linkData(path, [...this.#tracked, ...this.#listFormerFiles(path)]);
       else this.#linkWhole(path);
+      if (isFallback) this.#linked.delete(path);
     }
   }
 
   #listFormerFiles(path: string): readonly string[] {
     return asAppPaths(this.#release, this.#repository.listFormerFiles(join(appDirOf(this.#release), path)));
+  }
+
+  /** Why the build must not be used, or null. Call it before the next `link`, which would discard what the build has put in a link's place. */
+  findDiscardedBuild(): string | null {
+    const isNew = (path: string): boolean =>
+      statOf(join(this.#folder, path))?.isFile() === true &&
+      !isSameFile(join(this.#folder, path), realOf(this.#homeOf(path)) ?? '');
+    const hasNewFiles = (path: string): boolean =>
+      statOf(join(this.#folder, path))?.isDirectory()
+        ? listFiles(join(this.#folder, path)).some((file) => !isPlaceholder(file) && isNew(join(path, file)))
+        : isNew(path);
+    const paths = [...this.#linked].filter((path) => !hasLinkAbove(this.#folder, path) && hasNewFiles(path));
+    if (paths.length === 0) return null;
+    return `the build has put its own files in place of ${listed(paths)}, which all releases share, so those files would be discarded. If each build should make its own, delete its line in ${sharedListOf(this.#site)}. Otherwise keep the build from writing there`;
   }
 
   /** Links what `shared` has at `path`, except the copies of code: files that git knows by their name and by their content. */
@@ -113,6 +130,7 @@ export class SharedLinks {
     rmSync(own, { recursive: true, force: true });
     mkdirSync(dirname(own), { recursive: true });
     symlinkSync(target, own);
+    this.#linked.add(path);
   }
 
   /** The shared place gets what it lacks of the pushed files, and keeps its data. */

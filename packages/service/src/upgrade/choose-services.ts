@@ -6,6 +6,7 @@ import { lockServices } from '../front/services-lock.ts';
 import { listDamagedRecords, readServices, type Service, serviceNamed, userOf } from '../installed-services.ts';
 import { updateEarlierLauncher } from '../launcher.ts';
 import { findAccount, isRoot, problemOf, serviceError } from '../machine.ts';
+import { warnOfOpenFolder } from '../sites-apart.ts';
 import { Units } from '../units.ts';
 import { adviseInstall, findUpgradeWarnings } from '../upgrade-advice.ts';
 import { getsNewCopy } from './upgrade-copy.ts';
@@ -48,7 +49,7 @@ async function upgradeAndAdvise(service: Service, call: Invocation): Promise<Exi
   if (code !== 0) return code;
   for (const line of await findUpgradeWarnings(service.runDir, adviseInstall, findAccount(userOf(service))))
     sayOf(call)(line);
-  for (const line of warnOfPublicState(service.name)) sayOf(call)(line);
+  for (const line of [...warnOfPublicState(service.name), ...warnOfOpenFolder(service)]) sayOf(call)(line);
   return 0;
 }
 

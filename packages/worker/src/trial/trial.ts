@@ -6,7 +6,6 @@
 import Module, { syncBuiltinESMExports } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 import type { TrialSettings } from '@limpet/core';
-import { failStartIfLockedOut } from '../process/locked-out.ts';
 import { killTrial } from './end-trial.ts';
 import { guardAddons, guardDatabases, guardProcesses, guardSockets } from './guard-effects.ts';
 import { guardFiles } from './guard-files.ts';
@@ -28,8 +27,6 @@ if (isMainThread && settings !== undefined) {
   setTimeout(killTrial, 2 * timeoutMs).unref();
   if (waitReady) process.send = () => true;
   if (main !== undefined) replaceMain(main);
-  const service = process.env.LIMPET_SERVICE_NAME;
-  if (service) failStartIfLockedOut(service, process.cwd(), () => true);
   guardAddons();
   guardDatabases();
   guardFiles(scratch);

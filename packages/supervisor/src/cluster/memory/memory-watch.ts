@@ -1,6 +1,7 @@
 import { formatSize } from '@limpet/config';
 import { messageOf } from '@limpet/core';
 import type { JobStatus } from '../../base/api-types.ts';
+import { assertEnvIsReadable } from '../../settings/env-guard.ts';
 import type { ClusterWith } from '../context.ts';
 import { renewNode } from '../operations.ts';
 import { collectReports, type ReportContext } from '../reports.ts';
@@ -50,6 +51,7 @@ const targetOf = (cluster: MemoryWatchContext): MemoryTarget => ({
   mayRestartJob: () => cluster.jobs.mayStart,
   restart(id, isJob, message) {
     if (cluster.phase !== 'ready' || cluster.stop.hasBegun) return;
+    assertEnvIsReadable(cluster.options, cluster.desired.main);
     reportOperation(cluster, null, 'memory', message);
     if (isJob) cluster.jobs.command({ kind: 'restart', name: id });
     else renewNode(cluster, id);
