@@ -1,6 +1,8 @@
+import { existsSync } from 'node:fs';
 import { join, normalize } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
+import { realOf } from './changes.ts';
 
 /* The place of an app in its repository, such as `apps/api`. It is empty for an app at the top. */
 
@@ -25,3 +27,14 @@ export function readAppDir({ flags }: Pick<Invocation, 'flags'>): string | undef
 /** The app's folder below `top`, and the folders above it, of which `top` is the last. */
 export const foldersUpTo = (top: string, appDir: string): readonly string[] =>
   foldersFrom(appDir || '.').map((folder) => join(top, folder));
+
+/**
+ * The top of the repository's checkout or copy, of which `folder` is `appDir`. If only the app was copied to the server, this is the app's
+ * own folder: /srv is no project, although it may have the folder `server`.
+ */
+export function findProjectTop({ folder, appDir }: { readonly folder: string; readonly appDir?: string }): string {
+  const real = realOf(folder) ?? folder;
+  if (appDir === undefined || !real.endsWith(`/${appDir}`)) return real;
+  const top = real.slice(0, -appDir.length - 1);
+  return ['.git', '.gitignore', 'package.json'].some((name) => top !== '' && existsSync(join(top, name))) ? top : real;
+}

@@ -1,6 +1,7 @@
 import { type Dirent, existsSync, mkdtempDisposableSync, readdirSync, type Stats } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, sep } from 'node:path';
+import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findUntrusted } from '@limpet/config';
 import { printable } from '@limpet/core';
 import { statOf } from './changes.ts';
@@ -208,11 +209,11 @@ export function findOwnFiles(
 const namesIn = ({ isOk, output }: ReturnType<typeof tryProgram>): readonly string[] =>
   isOk ? output.split('\0').filter((name) => name !== '') : [];
 
-/** The files of the last push. Call it as the service's user. */
-export const listPushed = (repository: string): readonly string[] =>
-  namesIn(
-    tryProgram(['git', `--git-dir=${repository}`, 'ls-tree', '-rz', '--name-only', 'main'], { timeout: gitTimeoutMs }),
-  );
+/** The files that the last push has in the app's folder. Call it as the service's user. */
+export function listPushed(repository: string, appDir = ''): readonly string[] {
+  const git = ['git', `--git-dir=${repository}`, 'ls-tree', '-rz', '--name-only', `main:${appDir}`];
+  return namesIn(tryProgram(git, { timeout: gitTimeoutMs }));
+}
 
 /** The names that git lists in the clone at `top`, or null if it cannot. Root runs git as the clone's owner, whose settings can name programs. */
 export function askClone(top: string, words: readonly string[]): readonly string[] | null {
@@ -226,30 +227,32 @@ export function askClone(top: string, words: readonly string[]): readonly string
   return result.isOk ? namesIn(result) : null;
 }
 
-/** The files of the clone in `folder` that nobody has changed there. */
-export function listCloned(folder: string): readonly string[] {
-  const changed = new Set(askClone(folder, ['ls-files', '-z', '--modified']));
-  return (askClone(folder, ['ls-files', '-z']) ?? []).filter((path) => !changed.has(path));
+/** The files in `folder` that the clone at `top` tracks, and that nobody has changed there. */
+export function listCloned(folder: string, top: string): readonly string[] {
+  const list = (...flags: readonly string[]) =>
+    askClone(top, [`--work-tree=${top}`, '-C', folder, 'ls-files', '-z', ...flags]) ?? [];
+  const changed = new Set(list('--modified'));
+  return list().filter((path) => !changed.has(path));
 }
 
-/** Asks git about the .gitignore files of a folder. The folder need not be a clone, so git gets an empty repository. */
-function askGitIgnore(folder: string, words: readonly string[], input = ''): readonly string[] {
-  if (!existsSync(join(folder, '.gitignore'))) return [];
+/** Asks git about the .gitignore files of a folder, up to `top`. That need not be a clone, so git gets an empty repository. */
+function askGitIgnore(folder: string, top: string, words: readonly string[], input = ''): readonly string[] {
+  if (!foldersFrom(folder).some((one) => isInside(one, top) && existsSync(join(one, '.gitignore')))) return [];
   using empty = mkdtempDisposableSync(join(tmpdir(), 'limpet-git-'));
   tryProgram(['git', 'init', '--bare', empty.path]);
-  const git = ['git', `--git-dir=${empty.path}`, `--work-tree=${folder}`, '-C', folder];
+  const git = ['git', `--git-dir=${empty.path}`, `--work-tree=${top}`, '-C', folder];
   return namesIn(tryProgram([...git, ...words], { input, timeout: gitTimeoutMs }));
 }
 
 /** What the app's .gitignore files keep out of its repository, except what a build makes. */
-export function listIgnored(folder: string): readonly string[] {
-  const paths = askGitIgnore(folder, ['ls-files', '-zoi', '--exclude-standard', '--directory']);
+export function listIgnored(folder: string, top: string): readonly string[] {
+  const paths = askGitIgnore(folder, top, ['ls-files', '-zoi', '--exclude-standard', '--directory']);
   return outermost(paths.map((path) => path.replace(/\/$/, '')).filter((path) => !path.split(sep).some(isSkipped)));
 }
 
 /** Whether git would ignore a new file of any name in the folder `path`. */
-export const ignoresContent = (folder: string, path: string): boolean =>
-  askGitIgnore(folder, ['check-ignore', '-z', '--stdin'], join(path, 'any')).length > 0;
+export const ignoresContent = (folder: string, path: string, top = folder): boolean =>
+  askGitIgnore(folder, top, ['check-ignore', '-z', '--stdin'], join(path, 'any')).length > 0;
 
 /** Whether a folder between `root` and the last name of `path` is a link. */
 export function hasLinkAbove(root: string, path: string): boolean {

@@ -5,6 +5,7 @@ import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
 import { canWrite, giveTo, readAcl } from './access.ts';
+import { findProjectTop } from './app-dir.ts';
 import {
   envFilePattern,
   findOwnFiles,
@@ -40,7 +41,7 @@ import {
 } from './installed-services.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from './machine.ts';
 import { adviseCopy, openForReading } from './open-files.ts';
-import { listFiles, listReleases } from './push/release-record.ts';
+import { appFolderOf, listFiles, listReleases } from './push/release-record.ts';
 import {
   deleteOriginal,
   handOver,
@@ -130,10 +131,14 @@ export class OwnFiles {
 
   get #places(): SharedPlaces {
     return this.#asUser(() => {
-      const releases = this.#plan.hasReleases ? listReleases(this.#state).toReversed() : [];
+      const releases = this.#plan.hasReleases ? listReleases(this.#state).toReversed().map(appFolderOf) : [];
       const current = realOf(workingFolderOf(this.#plan)) ?? this.#folder;
       return { state: this.#state, folder: this.#folder, releases, current };
     });
+  }
+
+  #topOf(folder: string): string {
+    return findProjectTop({ ...this.#plan, folder });
   }
 
   #homeOf(path: string): string {
@@ -154,8 +159,8 @@ export class OwnFiles {
   chooseShared(): void {
     const writable = outermost([...(this.#plan.writable ?? []), ...this.#unfinished]);
     if (this.#plan.hasReleases) {
-      const pushed = this.#asUser(() => listPushed(repositoryOf(this.#plan.name)));
-      const cloned = listCloned(this.#folder);
+      const pushed = this.#asUser(() => listPushed(repositoryOf(this.#plan.name), this.#plan.appDir));
+      const cloned = listCloned(this.#folder, this.#topOf(this.#folder));
       this.#asUser(() => this.#chooseForReleases(writable, cloned, pushed));
       return;
     }
@@ -170,7 +175,7 @@ export class OwnFiles {
     const { state, folder, releases, current } = this.#places;
     const tracked = pushed.length > 0 ? pushed : cloned;
     const search = (place: string, known: readonly string[]) => {
-      const isIgnored = (path: string): boolean => ignoresContent(place, path);
+      const isIgnored = (path: string): boolean => ignoresContent(place, path, this.#topOf(place));
       const own = findOwnFiles(place, [...pushed, ...known], (path) => known.length > 0 || isIgnored(path), isIgnored);
       // Without an app, nothing writes data. A folder such as uploads is then a part of the site.
       return hasApp(this.#plan.start) ? own : { ...own, data: [] };
@@ -180,7 +185,7 @@ export class OwnFiles {
     // The app can change the repository, so what that lacks proves nothing about the app's folder.
     const [found, inReleases] = [search(folder, cloned), searched.map((release) => search(release, tracked))];
     const isClosed = (path: string): boolean => isPrivateFile(join(folder, path));
-    const ignored = listIgnored(folder);
+    const ignored = listIgnored(folder, this.#topOf(folder));
     // Only the owner and the service can read a file that has the service's group.
     const isForService = (path: string): boolean => {
       const stat = statOf(join(folder, path));

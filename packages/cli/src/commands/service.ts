@@ -14,6 +14,7 @@ import { readServices, repositoryOf } from '@limpet/service/installed-services';
 import { describeJobs } from '@limpet/service/jobs/choose-jobs';
 import { type Account, assertSystemd, serviceError } from '@limpet/service/machine';
 import { describeOwnFiles } from '@limpet/service/own-files';
+import { enterAppDir } from '@limpet/service/plan/choose-app-dir';
 import { findInstalled } from '@limpet/service/plan/choose-place';
 import { describeDropped } from '@limpet/service/plan/drop-flags';
 import { listBackupPaths, planService } from '@limpet/service/plan/plan-service';
@@ -54,6 +55,10 @@ export const service: Command = {
       'values',
     ),
     flag('--git', 'Deploys each push to main. Limpet creates a git repository and release folders for this.'),
+    flag(
+      '--app-dir <path>',
+      "With --git: the app's folder in the repository. Use . for its top. Without this flag, the first install with --git takes the path from the git checkout in which it runs.",
+    ),
     flag(
       '--writable <path>',
       "Lets the app write this path; may be repeated. It is a folder or file in the app's folder.",
@@ -98,7 +103,7 @@ export const service: Command = {
   ],
   async run({ words: [verb, ...words], ...others }) {
     const call = { ...others, words };
-    if (verb === 'install') await install(call);
+    if (verb === 'install') await install(enterAppDir(call));
     else if (verb === 'uninstall') await uninstall(call);
     else throw usageError(`"${verb}" is not a command of limpet service: use install or uninstall`);
     return 0;
@@ -136,6 +141,8 @@ async function install(call: Invocation): Promise<void> {
   if (chosen !== undefined) screen.raw(`  ports  ${chosen}, chosen because another service had the default`);
   for (const line of describeJobs(settings.job, installed?.start.flags['--job'] ?? [])) screen.raw(line);
   for (const line of installed === undefined ? [] : describeDropped(installed, plan)) screen.raw(line);
+  if (plan.appDir !== undefined)
+    screen.raw(`  deploys the folder ${plan.appDir} of each push. If you push only that folder, use --app-dir .`);
   if (plan.build !== undefined) screen.raw(`  builds each push with: ${plan.build}`);
   if (plan.buildEnv !== undefined) screen.raw(`  passes to each build: ${plan.buildEnv.join(', ')}`);
   if (installed?.build !== undefined && installed.build !== plan.build)

@@ -49,6 +49,14 @@ export function assertCanRun(plan: ServicePlan, account: Account): void {
     : 'install this version of Limpet in the app';
   if (!runLimpet(plan, account, ['service', '--help']).isOk)
     throw serviceError(`${command} is too old for these units, or damaged: ${remedy}`);
+  // If the app's own Limpet is behind, the hook runs a copy of this one. But the app's Limpet still runs migrations and rollbacks.
+  const [flag] = [
+    plan.appDir !== undefined && '--app-dir',
+    usesMachineLimpet(plan) && plan.buildEnv !== undefined && '--build-env',
+    usesMachineLimpet(plan) && plan.skipsSubmodules && '--no-submodules',
+  ].filter(Boolean);
+  if (flag && !runLimpet(plan, account, ['receive', '--help', 'all']).output.includes(flag))
+    throw serviceError(`${command} is too old for ${flag}: ${remedy}`);
   if (plan.front !== undefined) assertKnowsFront(runLimpet(plan, account, ['--version']).output, command, remedy);
 }
 

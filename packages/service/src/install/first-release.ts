@@ -1,18 +1,21 @@
 import { mkdirSync, readdirSync, readlinkSync, realpathSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
+import { printable } from '@limpet/core';
+import { findProjectTop } from '../app-dir.ts';
 import { isInside, withSqliteParts } from '../app-files.ts';
 import { type Changes, draftOf, statOf } from '../changes.ts';
 import { repositoryOf, stateFolderOf } from '../installed-services.ts';
 import { runProgram, tryProgram } from '../machine.ts';
 import type { OwnFiles } from '../own-files.ts';
-import { besideRelease, firstRelease, listFiles, recordMade } from '../push/release-record.ts';
+import { besideRelease, firstRelease, listFiles, recordAppDir, recordMade } from '../push/release-record.ts';
 import { receiveSettings } from '../push/repository.ts';
 import type { ServicePlan } from '../service-files.ts';
 import { limited } from './ask-limpet.ts';
 import { copyNextCaches } from './next-builds.ts';
 
 /** Makes the repository, and a first release from the app's folder. Call it as the service's user. */
-export function prepareReleases({ name, folder, runDir }: ServicePlan, own: OwnFiles, changes: Changes): void {
+export function prepareReleases(plan: ServicePlan, own: OwnFiles, changes: Changes): void {
+  const { name, folder, runDir, appDir = '' } = plan;
   const state = stateFolderOf(name);
   const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
   if (statOf(repositoryOf(name)) === undefined)
@@ -31,14 +34,41 @@ export function prepareReleases({ name, folder, runDir }: ServicePlan, own: OwnF
   for (const path of [first, besideRelease('made', first)]) changes.makeFolder(dirname(path));
   // Without the link, a release of this name may be all that is left of the app's files.
   if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
-  changes.onUndo(() => [current, first, draft, besideRelease('made', first)].forEach(remove));
+  changes.onUndo(() =>
+    [current, first, draft, besideRelease('made', first), besideRelease('app-dir', first)].forEach(remove),
+  );
   remove(draft);
-  copyWithout(['.git', '.limpet', ...shared, ...own.closed], source, draft);
-  copyNextCaches(runDir, source, draft);
+  // The app needs the packages of its workspace, and may serve the build of a folder beside its own.
+  const top = findProjectTop(plan);
+  const place = relative(top, source);
+  const skipped = ['.git', '.limpet', ...shared, ...own.closed].map((path) => join(place, path));
+  const target = place === '' ? join(draft, appDir) : draft;
+  mkdirSync(dirname(target), { recursive: true });
+  copyWithout([...skipped, ...listOthersFiles(top, place, changes)], top, target);
+  copyNextCaches(runDir, source, join(draft, appDir));
+  recordAppDir(first, appDir);
   recordMade(first, listFiles(draft));
   symlinkSync(first, current);
   renameSync(draft, first);
-  changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);
+  changes.say(`made ${repositoryOf(name)}, and copied ${place === '' ? folder : top} to the first release`);
+}
+
+/** What a checkout has outside the app's folder, and a push will not bring: the secrets and the data of other apps. */
+function listOthersFiles(top: string, place: string, changes: Changes): readonly string[] {
+  if (place === '') return [];
+  const names = ['.git', '.limpet', '.env*', '*.env'].flatMap((name) => ['-o', '-name', name]);
+  const closed = ['!', '-type', 'l', '(', '!', '-readable', '-o', '-type', 'd', '!', '-executable', ')'];
+  const search = ['-samefile', join(top, place), '-prune', '-o', '(', ...closed, ...names, ')', '-prune'];
+  const paths = runProgram(['find', top, ...search, '-printf', '%P\\0'])
+    .split('\0')
+    .filter(Boolean);
+  for (const path of paths.filter(
+    (one) => basename(one) === '.env' && isInside(join(top, place), dirname(join(top, one))),
+  ))
+    changes.say(
+      `warning: releases do not share ${printable(join(top, path))}, which is outside the app's folder. If the app needs that file, pass its whole path to --env-file`,
+    );
+  return paths;
 }
 
 /** Copies `folder` of `source` to the same place in `target`, except the `skipped` paths. */

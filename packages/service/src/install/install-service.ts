@@ -22,6 +22,7 @@ import { Units } from '../units.ts';
 import { assertCanRun, checkSettings } from './ask-limpet.ts';
 import { prepareReleases } from './first-release.ts';
 import { type InstallContext, presentFolderOf, type Say } from './install-context.ts';
+import { moveApp } from './move-app.ts';
 import { provideLimpet } from './provide-limpet.ts';
 import { warnOfBuild } from './push-hook.ts';
 import { assertCanChangeDomains, assertNameIsFree, findFormerUser } from './refusals.ts';
@@ -77,6 +78,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   const { account, formerOwner } = prepareUser(install);
   keepSitesApart(plan, changes);
   provideLimpet(install);
+  moveApp(install, account);
   const own = new OwnFiles(plan, named, account, changes);
   const readsMore = own.openForReading(formerOwner);
   assertCanRun(plan, account);

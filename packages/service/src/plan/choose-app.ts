@@ -1,3 +1,4 @@
+import { normalize, resolve } from 'node:path';
 import { resolveApp } from '@limpet/cli-base/app/app-command';
 import { formatLine } from '@limpet/cli-base/app/as-is';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
@@ -34,7 +35,7 @@ export const appInFolder = (app: AppWords, config: ServiceConfig): AppWords =>
 
 export function assertFitsReleases(
   call: Invocation,
-  { folder, hasReleases }: Place,
+  { folder, hasReleases, appDir }: Place,
   app: AppWords,
   settings: Settings,
 ): void {
@@ -45,6 +46,11 @@ export function assertFitsReleases(
     throw usageError('with --git, each release has its own folder: name the folder of --static relative to this one');
   if (hasReleases && !settings.asIs && app.words.some((word) => word.startsWith('/')))
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
+  const above = call.flags.get('--env-file')?.find((path) => normalize(path).startsWith('../'));
+  if (appDir !== undefined && above !== undefined)
+    throw usageError(
+      `releases share only the files in the app's folder: name ${above} by its whole path, ${resolve(folder, above)}`,
+    );
   if (!hasReleases && call.flags.has('--shared'))
     throw usageError('--shared is for the releases of --git. To let the app write a path, use --writable');
 }

@@ -16,6 +16,7 @@ const ownFlags: readonly string[] = [
   '--name',
   serviceFlag.flag,
   '--git',
+  '--app-dir',
   '--print',
   '--user',
   '--shared',

@@ -1,8 +1,9 @@
 import { existsSync, realpathSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { usageError } from '@limpet/cli-base/line/command';
 import { packageFiles } from '@limpet/cli-base/package-files';
+import { findProjectTop } from '../app-dir.ts';
 import { isInside } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { copiedCommandOf, copyFolderOf } from '../copies/limpet-copy.ts';
@@ -22,11 +23,14 @@ export function chooseLimpet(
   installed: Pick<Service, 'command'> | undefined,
 ): Pick<ServicePlan, 'command' | 'hookCommand'> {
   const { name, folder, hasReleases } = place;
-  // A release has no folder above it with packages.
-  const own = commandIn(folder) ?? (hasReleases ? undefined : findAbove(folder, installed));
-  if (own === undefined) return { hookCommand: copiedCommandOf(name), command: copiedCommandOf(name) };
+  const inFolder = commandIn(folder);
+  const own = inFolder ?? findAbove(folder, installed);
+  // A release has only the packages of its repository.
+  if (own === undefined || (inFolder === null && hasReleases && !isInside(own, findProjectTop(place))))
+    return { hookCommand: copiedCommandOf(name), command: copiedCommandOf(name) };
   assertIsNotShared(own, place);
-  return { hookCommand: own, command: hasReleases ? join(workingFolderOf(place), commandInApp) : own };
+  const fromApp = inFolder === null ? relative(realOf(folder) ?? folder, own) : commandInApp;
+  return { hookCommand: own, command: hasReleases ? join(workingFolderOf(place), fromApp) : own };
 }
 
 /** A member of a workspace has its packages from the root. Any other folder has such a Limpet only if the owner has chosen it, by running it. */

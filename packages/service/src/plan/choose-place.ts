@@ -13,10 +13,11 @@ import {
   serviceNamed,
 } from '../installed-services.ts';
 import { frontName } from '../service-files.ts';
+import { chooseAppDir } from './choose-app-dir.ts';
 
 /* Which service a command line means, and where that service lives. */
 
-export type Place = Pick<Service, 'name' | 'folder' | 'hasReleases'>;
+export type Place = Pick<Service, 'name' | 'folder' | 'hasReleases' | 'appDir'>;
 
 /** The installed service that the command line means: by its name, by its folder, or, outside the folder of any app, the only one. */
 export function findInstalled(call: Invocation, services: readonly InstalledService[]): InstalledService | undefined {
@@ -44,7 +45,9 @@ export function choosePlace(call: Invocation, installed: Service | undefined, fo
       `"${name}" cannot name a service: pass --name a lowercase letter followed by up to 30 lowercase letters, digits or -`,
     );
   if (/[\p{Cc}\\]|\s$/u.test(folder)) throw usageError(`systemd cannot work in "${folder}": rename the folder`);
-  return { name, folder, hasReleases: call.flags.has('--git') || existsSync(repositoryOf(name)) };
+  const place = { name, folder, hasReleases: call.flags.has('--git') || existsSync(repositoryOf(name)) };
+  const appDir = chooseAppDir(call, place, installed);
+  return appDir === '' ? place : { ...place, appDir };
 }
 
 export function assertFolderExists({ folder }: Place): void {

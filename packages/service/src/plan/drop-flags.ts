@@ -56,6 +56,7 @@ function applyDrop({ call, kept }: Remainder<InstalledService>, text: string): R
     throw refuse('is not possible: run limpet service uninstall, and install the app under another --name');
   if (flag === '--test-timeout') throw refuse('is not possible: set another --test-timeout, or use --drop test');
   if (pushStepFlags.includes(`--no-${name}`)) return typedAs(`--no-${name}`, ['']);
+  if (flag === '--app-dir') return typedAs(flag, ['.']);
   if (flag === '--job' && value !== undefined) return typedAs('--drop-job', [value]);
   if (flag === '--domain' && domainsOf(kept).length > 0)
     return typedAs('--drop-domain', value === undefined ? domainsOf(kept) : [value]);

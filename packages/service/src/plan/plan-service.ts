@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
+import { findProjectTop } from '../app-dir.ts';
 import type { NamedFiles } from '../app-files.ts';
 import { outermost } from '../app-files.ts';
 import { realOf } from '../changes.ts';
@@ -83,7 +84,16 @@ export function listBackupPaths({ plan, named }: InstallRequest): readonly strin
   const { name, folder, runDir } = plan;
   const https = domainsOf(plan).length > 0 ? [httpsFolderOf(name)] : [];
   const settings = [`${name}.service.d`, `${name}.socket.d`].map((one) => join(unitsFolder, one)).filter(existsSync);
-  const paths = [folder, stateFolderOf(name), runDir, recordFileOf(name), ...https, ...named.outside, ...settings];
+  const paths = [
+    folder,
+    findProjectTop(plan),
+    stateFolderOf(name),
+    runDir,
+    recordFileOf(name),
+    ...https,
+    ...named.outside,
+    ...settings,
+  ];
   // tar takes a link without what it leads to.
   return outermost([...paths, ...[folder, stateFolderOf(name)].map((path) => realOf(path) ?? path)]);
 }

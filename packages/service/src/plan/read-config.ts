@@ -5,6 +5,7 @@ import { isInside } from '../app-files.ts';
 import { realOf, statOf } from '../changes.ts';
 import { realStateOf } from '../installed-services.ts';
 import { type Account, asUser } from '../machine.ts';
+import { appFolderOf } from '../push/release-record.ts';
 import { isOpenToApp, loadAsUser } from '../read-settings.ts';
 import type { StartFlags } from './choose-flags.ts';
 import type { Place } from './choose-place.ts';
@@ -52,11 +53,11 @@ export async function readConfigs(
   return { config, served, isAppInReleases: hasReleases && [served, before].every((one) => one?.app !== undefined) };
 }
 
-/** The targets of `current` and `previous`. The app can point those anywhere, also to a folder whose files root would trust. */
+/** The app's folders in `current` and `previous`. The app can point those anywhere, also to a folder whose files root would trust. */
 function findLinkedReleases(name: string): readonly (string | null)[] {
   const state = realStateOf(name);
   return ['current', 'previous']
-    .map((link) => realOf(join(state, link)))
+    .map((link) => realOf(appFolderOf(join(state, link))))
     .map((release) => (release !== null && isInside(release, state) ? release : null));
 }
 

@@ -103,6 +103,20 @@ export function recordNamed(release: string, paths: readonly string[]): void {
   );
 }
 
+/** For `copy`, which has the files of the app's folder of `release`. */
+export function copyRecords(release: string, copy: string): void {
+  const appDir = appDirOf(copy);
+  for (const folder of ['made', 'named'] as const) {
+    const record = readRecord(folder, release);
+    if (record === null) continue;
+    const paths = [...record.files].filter((path) => !isOutsideApp(path) && record.isUnchanged(path));
+    writeRecord(
+      besideRelease(folder, copy),
+      paths.map((path) => join(appDir, path)),
+    );
+  }
+}
+
 export interface ReleaseRecord {
   readonly files: ReadonlySet<string>;
   /** Whether the path is listed, and has not changed since. */
