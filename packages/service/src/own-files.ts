@@ -5,7 +5,6 @@ import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { findUntrusted } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
 import { canWrite, giveTo, readAcl } from './access.ts';
-import { findProjectTop } from './app-dir.ts';
 import {
   envFilePattern,
   findOwnFiles,
@@ -41,6 +40,7 @@ import {
 } from './installed-services.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from './machine.ts';
 import { adviseCopy, openForReading } from './open-files.ts';
+import { findProjectTop } from './push/app-dir.ts';
 import { appFolderOf, listFiles, listReleases } from './push/release-record.ts';
 import {
   deleteOriginal,

@@ -1,12 +1,12 @@
 import { mkdirSync, readdirSync, readlinkSync, realpathSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { printable } from '@limpet/core';
-import { findProjectTop } from '../app-dir.ts';
 import { isInside, withSqliteParts } from '../app-files.ts';
 import { type Changes, draftOf, statOf } from '../changes.ts';
 import { repositoryOf, stateFolderOf } from '../installed-services.ts';
 import { runProgram, tryProgram } from '../machine.ts';
 import type { OwnFiles } from '../own-files.ts';
+import { findProjectTop } from '../push/app-dir.ts';
 import { besideRelease, firstRelease, listFiles, recordAppDir, recordMade } from '../push/release-record.ts';
 import { receiveSettings } from '../push/repository.ts';
 import type { ServicePlan } from '../service-files.ts';

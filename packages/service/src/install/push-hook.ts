@@ -1,9 +1,9 @@
 import { delimiter, dirname, join } from 'node:path';
 import { attempt } from '@limpet/core';
-import { foldersUpTo } from '../app-dir.ts';
 import { readPresent } from '../changes.ts';
 import { digestOf, stateFolderOf } from '../installed-services.ts';
 import { type Account, asUser, systemPath, tryProgramAs } from '../machine.ts';
+import { foldersUpTo } from '../push/app-dir.ts';
 import { describeMissingManager, findProject, missingLockFile } from '../push/package-manager.ts';
 import type { ServiceFile } from '../service-files.ts';
 import type { InstallContext } from './install-context.ts';

@@ -3,11 +3,11 @@ import { join, relative } from 'node:path';
 import { logicalFolder } from '@limpet/cli-base/app/release-link';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { attempt } from '@limpet/core';
-import { isAppDir, readAppDir } from '../app-dir.ts';
 import { askClone } from '../app-files.ts';
 import { realOf, statOf } from '../changes.ts';
 import { type Service, stateFolderOf } from '../installed-services.ts';
 import { accountOf, asUser, isRoot } from '../machine.ts';
+import { isAppDir, readAppDir } from '../push/app-dir.ts';
 import { appDirOf } from '../push/release-record.ts';
 import { findTopFolder } from '../sites-apart.ts';
 

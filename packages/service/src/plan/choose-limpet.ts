@@ -3,11 +3,11 @@ import { join, relative } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { usageError } from '@limpet/cli-base/line/command';
 import { packageFiles } from '@limpet/cli-base/package-files';
-import { findProjectTop } from '../app-dir.ts';
 import { isInside } from '../app-files.ts';
 import { realOf } from '../changes.ts';
 import { copiedCommandOf, copyFolderOf } from '../copies/limpet-copy.ts';
 import { findServiceAt, readServices, type Service, workingFolderOf } from '../installed-services.ts';
+import { findProjectTop } from '../push/app-dir.ts';
 import type { ServicePlan } from '../service-files.ts';
 import type { Place } from './choose-place.ts';
 

@@ -3,8 +3,8 @@ import { delimiter, join, relative } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt, LimpetError, printable } from '@limpet/core';
-import { foldersUpTo } from '../app-dir.ts';
 import { tryProgram } from '../machine.ts';
+import { foldersUpTo } from './app-dir.ts';
 import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,

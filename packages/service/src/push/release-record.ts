@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { allPids, platform, readProcLink } from '@limpet/system';
-import { isAppDir } from '../app-dir.ts';
 import { isInside, walk } from '../app-files.ts';
 import { readPresent, realOf, statOf, writeWhole } from '../changes.ts';
 import { isOwnLink } from '../shared-files.ts';
+import { isAppDir } from './app-dir.ts';
 
 /*
  * Beside `releases/`, two folders have a file for each release. It lists files as `./path`, and its time says when it was written.

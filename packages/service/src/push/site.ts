@@ -4,12 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import type { ReleaseLink, Settings } from '@limpet/config';
 import type { Status } from '@limpet/supervisor';
-import { foldersUpTo, readAppDir } from '../app-dir.ts';
 import { pointLink, realOf, statOf } from '../changes.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';
 import { hasApp, readServices, type Service, startArguments, stateFolderOf } from '../installed-services.ts';
 import { tryProgram } from '../machine.ts';
 import { parseResult } from '../run-as-user.ts';
+import { foldersUpTo, readAppDir } from './app-dir.ts';
 import { configFlagsOf } from './release-app.ts';
 import { appDirOf, appFolderOf } from './release-record.ts';
 

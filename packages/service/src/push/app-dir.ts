@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join, normalize } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
-import { realOf } from './changes.ts';
+import { realOf } from '../changes.ts';
 
 /* The place of an app in its repository, such as `apps/api`. It is empty for an app at the top. */
 
