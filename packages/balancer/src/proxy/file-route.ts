@@ -38,6 +38,8 @@ export class FileRoute {
   readonly #path: string | null;
   /** No app or upstream would take the request. */
   readonly #isAlone: boolean;
+  /** The path may have a file, which may be withheld. */
+  #hasLookedUp = false;
 
   constructor(context: FileContext, request: ProxyRequest, site: StaticSite, isAlone: boolean) {
     const target = request.head.path;
@@ -69,6 +71,7 @@ export class FileRoute {
   }
 
   async serve(): Promise<FinalResult | null> {
+    this.#hasLookedUp = true;
     const path = this.#path;
     const result = path === null ? null : await this.#servePath(path);
     if (result !== null || !this.#isAlone) return result;
@@ -78,6 +81,8 @@ export class FileRoute {
   /** For the app's response. An app that still serves the uploads itself accepts paths that Limpet does not, and files that it withholds. */
   sandboxUpload(head: ResponseHead): void {
     if (head.status !== 200 && head.status !== 206) return;
+    // Most pages of an app need no further look at the disk.
+    if (!this.#hasLookedUp && this.#site.isPlainPage(this.#written)) return;
     if (scriptableType.test(head.fields.first('content-type') ?? '') && this.#site.namesUpload(this.#written))
       head.fields = HeaderLines.ofList([...head.lines, 'Content-Security-Policy', 'sandbox']);
   }

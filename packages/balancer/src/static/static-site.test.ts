@@ -128,7 +128,14 @@ describe('beside an app', () => {
       ...['//p.html', '/./p.html', '/x/../p.html', '/%2Fp.html', '/p.html;a', '/db.html'].map(
         (one) => `/userFiles${one}`,
       ),
-      ...['/USERFILES/p.html', '/userfiles/p', '/uploads/a/', '/Uploads/a/index.html', '/uploads/a%2findex.html'],
+      ...[
+        '/USERFILES/p.html',
+        '/userfiles/p',
+        '/uploads/a/',
+        '/uploads/a',
+        '/Uploads/a/index.html',
+        '/uploads/a%2findex.html',
+      ],
     ])
       expect(await policyOf(path), path).toBe('sandbox');
     for (const path of ['/userFiles/', '/userFiles/new', '/Uploads/a/edit', '/./about.html', '/uploads/%00', '/'])

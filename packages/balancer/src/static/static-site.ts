@@ -46,6 +46,7 @@ const resolveEveryMs = 1_000;
 /** The clock of a file system ticks at least this often. Two writes within one tick leave the same times. */
 const tickMs = 20;
 const logRate = { most: 10, everyMs: 600_000 };
+const plainPage = /^(?:\/|(?:\/[a-z\d_-][a-z\d_.-]*)+)$/;
 const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
 const sandboxesPage =
   '--static has sandboxed a page as an upload, so its scripts do not run. If the page is your own, move it out of the folders that are named uploads, shared or writable';
@@ -79,6 +80,12 @@ export class StaticSite {
   mayHave(path: string): boolean {
     for (const versionSlot in this.#plans) if (this.#listCandidates(path, Number(versionSlot)).length > 0) return true;
     return false;
+  }
+
+  /** Whether the path has only one reading, names no folder, and is outside the known places of uploads. */
+  isPlainPage(written: string): boolean {
+    if (!plainPage.test(written) || written.includes('/uploads')) return false;
+    return !this.#mounts.some((mount) => written.startsWith(mount.toLowerCase()));
   }
 
   /** Whether an app may take this path, as the client has written it, for a file that Limpet would sandbox. */
@@ -183,7 +190,7 @@ export class StaticSite {
 
 const listMounts = ({ folders, sandboxed }: StaticPlan): readonly string[] =>
   folders.flatMap(({ prefix, folder }) => [
-    prefix,
+    ...(prefix !== '' || sandboxed.some((path) => isInside(folder, path)) ? [prefix] : []),
     ...sandboxed.filter((path) => isInside(path, folder)).map((path) => prefix + path.slice(folder.length)),
   ]);
 
