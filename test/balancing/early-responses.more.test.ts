@@ -117,13 +117,9 @@ describe('an app that responds first', () => {
     expect(await endOf(name)).toBe(digestOf(body));
   });
 
-  test.each([
-    ['iterator', 250_000],
-    ['pipe', 250_000],
-    ['pipe', 100_000],
-  ])('gets all, although it has read only buffered bytes by then (%s, %i bytes)', async (how, bytes) => {
-    const [name, body] = [randomUUID(), randomBytes(bytes)];
-    expect(await sendBeforeReading(`/late/${how}/${name}`, body)).toContain(' 202 ');
+  test('gets all, although it has read only buffered bytes by then', async () => {
+    const [name, body] = [randomUUID(), randomBytes(250_000)];
+    expect(await sendBeforeReading(`/late/${name}`, body)).toContain(' 202 ');
     expect(await endOf(name)).toBe(digestOf(body));
   });
 

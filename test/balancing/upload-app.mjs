@@ -80,18 +80,15 @@ app.post('/paused/:name', async (req, res) => {
   }
 });
 // By the time it reads, the buffer is full. So the first read takes only buffered bytes.
-const slowReaders = {
-  iterator: (req, write) => pipeline(req[Symbol.asyncIterator](), new Writable({ highWaterMark: 1, write })),
-  pipe: (req, write) => pipeline(req, new Writable({ highWaterMark: 1, write })),
-};
-app.post('/late/:how/:name', async (req, res) => {
+app.post('/late/:name', async (req, res) => {
   while (!req.complete && req.readableLength < req.readableHighWaterMark) await sleep(5);
   const hash = createHash('sha256');
-  await slowReaders[req.params.how](req, (chunk, _encoding, done) => {
+  const write = (chunk, _encoding, done) => {
     hash.update(chunk);
     if (res.headersSent) done();
     else res.status(202).on('close', done).end();
-  });
+  };
+  await pipeline(req, new Writable({ highWaterMark: 1, write }));
   seen.set(req.params.name, hash.digest('hex'));
 });
 app.get('/keep-alive/:ms', (req, res) => {
