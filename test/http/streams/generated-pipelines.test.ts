@@ -47,6 +47,20 @@ type Body = ValueOf<typeof bodies>;
 type Exchange = ValueOf<typeof exchanges>;
 type Pipeline = ValueOf<typeof pipelines>;
 
+/** The app's last write comes after the balancer has the whole response, and before the app has read the upload. */
+const earlyDownloads: readonly Pipeline[] = [180_000, 220_000, 260_000].map((bytes) => ({
+  exchanges: [
+    {
+      upload: { from: 0, bytes, chunkBytes: null },
+      download: { from: 1, bytes: bytesMax, chunkBytes: null },
+      delayMs: 30,
+      isEarly: true,
+    },
+  ],
+  cuts: [],
+  pauseMs: 1,
+}));
+
 const textOf = (body: Body | null): string => (body ? noise.toString('latin1', body.from, body.from + body.bytes) : '');
 
 function chunksOf(body: Body): string[] {
@@ -157,7 +171,7 @@ describe.each(['fast', 'careful'] as const)('the %s lane', (lane) => {
     const uploads: Upload[] = [];
     const port = await cluster.start((request, response) => void uploads.push(serve(request, response)));
     const count = lane === 'fast' && open === overTcp && !welcome.tls ? 4 * pipelineCount : pipelineCount;
-    const drawn = (await fc.sample(fc.noBias(pipelines), count)).entries();
+    const drawn = [...(await fc.sample(fc.noBias(pipelines), count)), ...earlyDownloads].entries();
     const faults: string[] = [];
     const runClient = async (): Promise<void> => {
       for (const [at, pipeline] of drawn) faults.push(...(await findFaults(open(port), pipeline, `${at}`, uploads)));

@@ -224,16 +224,18 @@ export class PooledConnection implements ResponseSink {
     else this.#onIdle(this);
   }
 
-  /** A worker closes the connection if its app reads no more. The timeout is for one that does not. */
+  /** A worker closes the connection when its app has read the body, or reads no more. The timeout is for one that does not. */
   #closeAfter(upload: Upload): void {
-    if (upload.readableEnded && this.socket.writableLength === 0) {
-      this.socket.destroy();
-      return;
-    }
-    this.socket.setTimeout(unreadMs).on('timeout', () => this.socket.writableLength > 0 && this.socket.destroy());
-    if (upload.readableEnded) this.socket.destroySoon();
-    else if (upload.destroyed) this.socket.destroy();
-    else upload.once('end', () => this.socket.destroySoon());
+    const { socket } = this;
+    socket.setTimeout(unreadMs).on('timeout', () => {
+      if (socket.writableEnded || socket.writableLength > 0) socket.destroy();
+    });
+    // Node may end a response with an empty write. After a full close that would fail, and the worker would lose the unread body.
+    const close = (): void => void (this.#endpoint.isExternal ? socket.destroySoon() : socket.end());
+    if (upload.readableEnded && this.#endpoint.isExternal && socket.writableLength === 0) socket.destroy();
+    else if (upload.readableEnded) close();
+    else if (upload.destroyed) socket.destroy();
+    else upload.once('end', close);
   }
 
   #read(length: number): string | null {
