@@ -28,7 +28,7 @@ const bodies = fc.record({
 const exchanges = fc.record({
   upload: fc.option(bodies, { freq: 3 }),
   download: bodies,
-  delayMs: fc.constantFrom(0, 5, 30),
+  delayMs: fc.constantFrom<number>(0, 5, 30),
   /** The app responds first, and reads the upload after its delay. */
   isEarly: fc.constantFrom(false, false, false, true),
 });
@@ -171,7 +171,7 @@ describe.each(['fast', 'careful'] as const)('the %s lane', (lane) => {
     const uploads: Upload[] = [];
     const port = await cluster.start((request, response) => void uploads.push(serve(request, response)));
     const count = lane === 'fast' && open === overTcp && !welcome.tls ? 4 * pipelineCount : pipelineCount;
-    const drawn = [...(await fc.sample(fc.noBias(pipelines), count)), ...earlyDownloads].entries();
+    const drawn = [...(await fc.sample(fc.noBias(pipelines), { numRuns: count })), ...earlyDownloads].entries();
     const faults: string[] = [];
     const runClient = async (): Promise<void> => {
       for (const [at, pipeline] of drawn) faults.push(...(await findFaults(open(port), pipeline, `${at}`, uploads)));
