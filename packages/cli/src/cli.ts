@@ -9,17 +9,17 @@ import { adviseCommand, adviseWord } from '@limpet/cli-base/line/other-spellings
 import { formatError, openScreen, printableLines, type Screen } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
 import { attempt, type ErrorCode, LimpetError } from '@limpet/core';
+import { yieldToGlobalLimpet } from '@limpet/service/copies/launcher';
+import { becomeUser } from '@limpet/service/machine/machine';
+import { readServices } from '@limpet/service/records/installed-services';
 import {
   findAppTarget,
   findCheckTarget,
   findClusterTarget,
   searchCluster,
   type Target,
-} from '@limpet/service/find-target';
-import { readServices } from '@limpet/service/installed-services';
-import { yieldToGlobalLimpet } from '@limpet/service/launcher';
-import { becomeUser } from '@limpet/service/machine';
-import { runAsUser } from '@limpet/service/run-as-user';
+} from '@limpet/service/target/find-target';
+import { runAsUser } from '@limpet/service/target/run-as-user';
 import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';

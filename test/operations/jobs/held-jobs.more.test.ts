@@ -1,7 +1,7 @@
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { HeldJobs } from '../../../packages/service/src/front/held-jobs.ts';
+import { HeldJobs } from '../../../packages/service/src/install/held-jobs.ts';
 import { repositoryRoot } from '../../repository/tree.ts';
 import { operate } from '../../support/operate.ts';
 import { JobSite, workerLine } from './job-site.ts';

@@ -26,7 +26,7 @@ import {
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '@limpet/drill/endpoint';
 import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
-import { assertDataIsInPlace } from '@limpet/service/installed-services';
+import { assertDataIsInPlace } from '@limpet/service/records/installed-services';
 import {
   type ClusterLog,
   filterByLevel,

@@ -13,10 +13,10 @@ import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-runnin
 import { printableLines } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
 import { isSupported, LimpetError, release } from '@limpet/core';
-import { readServices, repositoryOf, type Service } from '@limpet/service/installed-services';
-import { serviceError } from '@limpet/service/machine';
-import { isPushing } from '@limpet/service/push/push-lock';
-import { findUnitObstacle, formatUpgradeByRestart } from '@limpet/service/unit-checks';
+import { serviceError } from '@limpet/service/machine/machine';
+import { isPushing } from '@limpet/service/machine/push-lock';
+import { readServices, repositoryOf, type Service } from '@limpet/service/records/installed-services';
+import { findUnitObstacle, formatUpgradeByRestart } from '@limpet/service/systemd/unit-checks';
 import { beginUpgrade } from '@limpet/service/upgrade/choose-services';
 import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
 import type { OptionDifference, Status } from '@limpet/supervisor';

@@ -5,10 +5,10 @@ import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findReleaseLink, logicalFolder } from '@limpet/cli-base/app/release-link';
 import { parseStaticFolder, planPools, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { isInside } from '@limpet/service/app-files';
-import { realOf } from '@limpet/service/changes';
-import { readServices } from '@limpet/service/installed-services';
-import { findWritablePaths } from '@limpet/service/push/writable-paths';
+import { isInside } from '@limpet/service/files/app-files';
+import { realOf } from '@limpet/service/machine/changes';
+import { readServices } from '@limpet/service/records/installed-services';
+import { findWritablePaths } from '@limpet/service/releases/writable-paths';
 
 type Shell = Parameters<typeof logicalFolder>[0];
 

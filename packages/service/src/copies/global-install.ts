@@ -4,7 +4,7 @@ import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { packageFiles } from '@limpet/cli-base/package-files';
 import { findUntrusted } from '@limpet/config';
 import { attempt, release } from '@limpet/core';
-import { tryProgram } from '../machine.ts';
+import { tryProgram } from '../machine/machine.ts';
 import { commandOfPackage } from './limpet-copy.ts';
 
 /* The Limpet of `npm install -g`, and whether root may run a Limpet. */

@@ -14,10 +14,10 @@ import { basename, dirname, join } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { packageFiles } from '@limpet/cli-base/package-files';
 import { release } from '@limpet/core';
-import { isInside, walk } from '../app-files.ts';
-import { type Changes, pointLink, realOf, statOf } from '../changes.ts';
-import type { Service } from '../installed-services.ts';
-import { tryProgram } from '../machine.ts';
+import { isInside, walk } from '../files/app-files.ts';
+import { type Changes, pointLink, realOf, statOf } from '../machine/changes.ts';
+import { tryProgram } from '../machine/machine.ts';
+import type { Service } from '../records/installed-services.ts';
 
 /*
  * Root's copies of Limpet and Node. A service has one if its folder has no Limpet, or one that another user can change. The units and hooks

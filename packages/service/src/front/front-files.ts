@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { frontAddress, httpPort, httpsPort } from '@limpet/core';
 import type { InnerPorts } from '../https/domains.ts';
-import { recordsFolder } from '../installed-services.ts';
-import { frontName, frontUnit, unitsFolder } from '../service-files.ts';
+import { recordsFolder } from '../records/installed-services.ts';
+import { frontName, frontUnit, unitsFolder } from '../systemd/service-files.ts';
 
 /* The texts of the front's files. They use only what the manuals of HAProxy 2.4 to 3.2 all have. */
 

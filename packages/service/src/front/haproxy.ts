@@ -2,11 +2,11 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readPresent, writeWhole } from '../changes.ts';
-import { digestOf, type Service } from '../installed-services.ts';
-import { findAccount, hasIpv6, runProgram, serviceError, tryProgram } from '../machine.ts';
-import { frontName, frontUnit } from '../service-files.ts';
-import { Units } from '../units.ts';
+import { readPresent, writeWhole } from '../machine/changes.ts';
+import { findAccount, hasIpv6, runProgram, serviceError, tryProgram } from '../machine/machine.ts';
+import { Units } from '../machine/units.ts';
+import { digestOf, type Service } from '../records/installed-services.ts';
+import { frontName, frontUnit } from '../systemd/service-files.ts';
 import {
   formatFrontConfig,
   formatFrontUnit,

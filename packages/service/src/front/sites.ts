@@ -1,5 +1,6 @@
 import { httpsPort, isSupported } from '@limpet/core';
 import { domainsOf, type InnerPorts, publicName } from '../https/domains.ts';
+import { serviceError } from '../machine/machine.ts';
 import {
   type InstalledService,
   listDamagedRecords,
@@ -7,9 +8,8 @@ import {
   readServices,
   recordFileOf,
   type Service,
-} from '../installed-services.ts';
-import { serviceError } from '../machine.ts';
-import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
+} from '../records/installed-services.ts';
+import { addressesOfSocket, findFreePort, isTaken, portOf } from '../systemd/ports.ts';
 import type { FrontedSite } from './front-files.ts';
 
 /* A site is a service with `--domain`. What root's records say about the sites. */

@@ -2,7 +2,7 @@ import { accessSync, constants, readlinkSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { Settings } from '@limpet/config';
 import { attempt, httpPort, shellWord } from '@limpet/core';
-import { isInside } from '../app-files.ts';
+import { isInside } from '../files/app-files.ts';
 import { certbotFolder, type HttpRenewal } from './certbot-files.ts';
 
 /* What owners must do for the certificates that they have ordered themselves. */

@@ -2,8 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { attempt } from '@limpet/core';
-import { type Service, userOf } from '../installed-services.ts';
-import { systemPath } from '../machine.ts';
+import { systemPath } from '../machine/machine.ts';
+import { type Service, userOf } from '../records/installed-services.ts';
 import { pairFileOf } from './domains.ts';
 
 /* What certbot keeps on the disk, and the hook that Limpet adds there. */

@@ -1,5 +1,5 @@
 import { execFile, spawnSync } from 'node:child_process';
-import { serviceError, systemPath, tryProgram } from '../machine.ts';
+import { serviceError, systemPath, tryProgram } from '../machine/machine.ts';
 import { certNameOf } from './certbot-files.ts';
 import { webrootOf } from './domains.ts';
 

@@ -7,8 +7,8 @@ import { createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { parseProxyHeader } from '@limpet/balancer/proxy-header';
 import { httpPort } from '@limpet/core';
-import { readPresent, writeWhole } from '../changes.ts';
-import { serviceError } from '../machine.ts';
+import { readPresent, writeWhole } from '../machine/changes.ts';
+import { serviceError } from '../machine/machine.ts';
 
 /* An authority fetches a file from port 80 of each name (RFC 8555 §8.3). It limits failed attempts, so the install tries that first. */
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { domainToASCII } from 'node:url';
 import { usageError } from '@limpet/cli-base/line/command';
 import { httpPort, httpsPort } from '@limpet/core';
-import { recordsFolder, type Service } from '../installed-services.ts';
+import { recordsFolder, type Service } from '../records/installed-services.ts';
 
 /* `--domain` stands for flags of `limpet start`. A service's record has only those flags. */
 

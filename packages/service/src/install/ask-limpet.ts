@@ -1,17 +1,17 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { relative } from 'node:path';
 import { release } from '@limpet/core';
-import { may } from '../access.ts';
-import type { NamedFiles } from '../app-files.ts';
 import { versionOf } from '../copies/global-install.ts';
 import { usesMachineLimpet } from '../copies/limpet-copy.ts';
+import { may } from '../files/access.ts';
+import type { NamedFiles } from '../files/app-files.ts';
 import { assertKnowsFront } from '../front/sites.ts';
 import { isCertbotFile } from '../https/certbot-advice.ts';
-import { startArguments } from '../installed-services.ts';
-import { type Account, asUser, serviceError, type tryProgram, tryProgramAs } from '../machine.ts';
+import { type Account, asUser, serviceError, type tryProgram, tryProgramAs } from '../machine/machine.ts';
 import { commandIn } from '../plan/choose-limpet.ts';
-import { parseResult } from '../run-as-user.ts';
-import type { ServicePlan } from '../service-files.ts';
+import { startArguments } from '../records/installed-services.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
+import { parseResult } from '../target/run-as-user.ts';
 import { presentFolderOf, type Say } from './install-context.ts';
 
 /* What an install asks the service's own Limpet, as the service's user. */

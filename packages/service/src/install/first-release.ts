@@ -1,17 +1,17 @@
 import { mkdirSync, readdirSync, readlinkSync, realpathSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { printable } from '@limpet/core';
-import { isInside, withSqliteParts } from '../app-files.ts';
-import { type Changes, draftOf, statOf } from '../changes.ts';
-import { repositoryOf, stateFolderOf } from '../installed-services.ts';
-import { runProgram, tryProgram } from '../machine.ts';
-import type { OwnFiles } from '../own-files.ts';
-import { findProjectTop } from '../push/app-dir.ts';
-import { besideRelease, firstRelease, listFiles, recordAppDir, recordMade } from '../push/release-record.ts';
+import { isInside, withSqliteParts } from '../files/app-files.ts';
+import { type Changes, draftOf, statOf } from '../machine/changes.ts';
+import { runProgram, tryProgram } from '../machine/machine.ts';
+import type { OwnFiles } from '../permissions/own-files.ts';
 import { receiveSettings } from '../push/repository.ts';
-import type { ServicePlan } from '../service-files.ts';
+import { repositoryOf, stateFolderOf } from '../records/installed-services.ts';
+import { findProjectTop } from '../releases/app-dir.ts';
+import { copyNextCaches } from '../releases/next-builds.ts';
+import { besideRelease, firstRelease, listFiles, recordAppDir, recordMade } from '../releases/release-record.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
 import { limited } from './ask-limpet.ts';
-import { copyNextCaches } from './next-builds.ts';
 
 /** Makes the repository, and a first release from the app's folder. Call it as the service's user. */
 export function prepareReleases(plan: ServicePlan, own: OwnFiles, changes: Changes): void {

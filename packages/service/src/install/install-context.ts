@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
-import type { Changes } from '../changes.ts';
-import type { SiteCertificate } from '../https/site-certificate.ts';
-import { type InstalledService, workingFolderOf } from '../installed-services.ts';
-import type { Account } from '../machine.ts';
+import type { Changes } from '../machine/changes.ts';
+import type { Account } from '../machine/machine.ts';
+import type { Units } from '../machine/units.ts';
 import type { InstallRequest } from '../plan/plan-service.ts';
-import type { ServicePlan } from '../service-files.ts';
-import type { Units } from '../units.ts';
+import { type InstalledService, workingFolderOf } from '../records/installed-services.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
+import type { SiteCertificate } from './site-certificate.ts';
 
 export type Say = (line: string) => void;
 

@@ -1,10 +1,10 @@
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { printable } from '@limpet/core';
-import { isInside } from '../app-files.ts';
-import { type Changes, draftOf, pointLink, realOf, statOf } from '../changes.ts';
-import { realStateOf } from '../installed-services.ts';
-import { type Account, asUser, runProgram, serviceError } from '../machine.ts';
+import { isInside } from '../files/app-files.ts';
+import { type Changes, draftOf, pointLink, realOf, statOf } from '../machine/changes.ts';
+import { type Account, asUser, runProgram, serviceError } from '../machine/machine.ts';
+import { realStateOf } from '../records/installed-services.ts';
 import {
   appDirOf,
   appFolderOf,
@@ -15,8 +15,8 @@ import {
   pruneRelease,
   recordAppDir,
   siteOf,
-} from '../push/release-record.ts';
-import { readSharedList } from '../shared-files.ts';
+} from '../releases/release-record.ts';
+import { readSharedList } from '../releases/shared-files.ts';
 import type { InstallContext } from './install-context.ts';
 import { forgetDeploy } from './start-service.ts';
 

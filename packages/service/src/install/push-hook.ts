@@ -1,11 +1,11 @@
 import { delimiter, dirname, join } from 'node:path';
 import { attempt } from '@limpet/core';
-import { readPresent } from '../changes.ts';
-import { digestOf, stateFolderOf } from '../installed-services.ts';
-import { type Account, asUser, systemPath, tryProgramAs } from '../machine.ts';
-import { foldersUpTo } from '../push/app-dir.ts';
+import { readPresent } from '../machine/changes.ts';
+import { type Account, asUser, systemPath, tryProgramAs } from '../machine/machine.ts';
 import { describeMissingManager, findProject, missingLockFile } from '../push/package-manager.ts';
-import type { ServiceFile } from '../service-files.ts';
+import { digestOf, stateFolderOf } from '../records/installed-services.ts';
+import { foldersUpTo } from '../releases/app-dir.ts';
+import type { ServiceFile } from '../systemd/service-files.ts';
 import type { InstallContext } from './install-context.ts';
 
 /* Only a pre-receive hook can make `git push` fail. Limpet 4.0.0 and earlier have written the same text as a post-receive hook. */

@@ -1,12 +1,18 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { relative } from 'node:path';
-import { isLogin } from '../account.ts';
-import { statOf } from '../changes.ts';
 import { domainsOf } from '../https/domains.ts';
-import { type InstalledService, readServices, recordFileOf, stateFolderOf, userOf } from '../installed-services.ts';
-import { type Account, findAccount, runProgram, serviceError } from '../machine.ts';
-import { findRestoredOwner } from '../restored-folder.ts';
-import { filesOf, type ServicePlan, unitsFolder } from '../service-files.ts';
+import { statOf } from '../machine/changes.ts';
+import { type Account, findAccount, runProgram, serviceError } from '../machine/machine.ts';
+import { findRestoredOwner } from '../permissions/restored-folder.ts';
+import { isLogin } from '../records/account.ts';
+import {
+  type InstalledService,
+  readServices,
+  recordFileOf,
+  stateFolderOf,
+  userOf,
+} from '../records/installed-services.ts';
+import { filesOf, type ServicePlan, unitsFolder } from '../systemd/service-files.ts';
 import { isChangedByHand, isUnit } from './write-files.ts';
 
 /* What an install refuses before it changes anything. */

@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Changes, readPresent, realOf } from '../changes.ts';
-import { type Service, workingFolderOf } from '../installed-services.ts';
-import { type Account, findAccount, serviceError } from '../machine.ts';
-import type { ServicePlan } from '../service-files.ts';
+import { type Changes, readPresent, realOf } from '../machine/changes.ts';
+import { type Account, findAccount, serviceError } from '../machine/machine.ts';
+import { type Service, workingFolderOf } from '../records/installed-services.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
 import { askLimpet } from './ask-limpet.ts';
 import type { InstallContext } from './install-context.ts';
 

@@ -1,18 +1,18 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isInside } from '../app-files.ts';
-import { readPresent } from '../changes.ts';
+import { passLauncherOn } from '../copies/launcher.ts';
 import { copyFolderOf } from '../copies/limpet-copy.ts';
+import { isInside } from '../files/app-files.ts';
 import { syncFront } from '../front/haproxy.ts';
 import { assertRecordsAreWhole } from '../front/sites.ts';
 import { renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf } from '../https/domains.ts';
-import { endRenewal } from '../https/site-certificate.ts';
-import { digestOf, type InstalledService, readServices, recordFileOf } from '../installed-services.ts';
-import { passLauncherOn } from '../launcher.ts';
-import { runProgram, tryProgram } from '../machine.ts';
-import { frontUnit, unitsFolder } from '../service-files.ts';
+import { readPresent } from '../machine/changes.ts';
+import { runProgram, tryProgram } from '../machine/machine.ts';
+import { digestOf, type InstalledService, readServices, recordFileOf } from '../records/installed-services.ts';
+import { frontUnit, unitsFolder } from '../systemd/service-files.ts';
 import type { Say } from './install-context.ts';
+import { endRenewal } from './site-certificate.ts';
 
 /** Stops the service, which saves its sessions, and removes the units that Limpet has written. */
 export async function uninstallService(installed: InstalledService, say: Say): Promise<void> {

@@ -1,11 +1,17 @@
 import { dirname } from 'node:path';
-import { isInside } from '../app-files.ts';
-import { readPresent } from '../changes.ts';
-import { digestOf, formatRecord, type InstalledService, recordFileOf, repositoryOf } from '../installed-services.ts';
-import { installLauncher } from '../launcher.ts';
-import { type Account, asUser, serviceError } from '../machine.ts';
-import { addressesIn } from '../ports.ts';
-import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../service-files.ts';
+import { installLauncher } from '../copies/launcher.ts';
+import { isInside } from '../files/app-files.ts';
+import { readPresent } from '../machine/changes.ts';
+import { type Account, asUser, serviceError } from '../machine/machine.ts';
+import {
+  digestOf,
+  formatRecord,
+  type InstalledService,
+  recordFileOf,
+  repositoryOf,
+} from '../records/installed-services.ts';
+import { addressesIn } from '../systemd/ports.ts';
+import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../systemd/service-files.ts';
 import type { InstallContext } from './install-context.ts';
 import { placeHook } from './push-hook.ts';
 

@@ -3,13 +3,13 @@ import { join, relative } from 'node:path';
 import { logicalFolder } from '@limpet/cli-base/app/release-link';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { attempt } from '@limpet/core';
-import { askClone } from '../app-files.ts';
-import { realOf, statOf } from '../changes.ts';
-import { type Service, stateFolderOf } from '../installed-services.ts';
-import { accountOf, asUser, isRoot } from '../machine.ts';
-import { isAppDir, readAppDir } from '../push/app-dir.ts';
-import { appDirOf } from '../push/release-record.ts';
-import { findTopFolder } from '../sites-apart.ts';
+import { askClone } from '../files/app-files.ts';
+import { realOf, statOf } from '../machine/changes.ts';
+import { accountOf, asUser, isRoot } from '../machine/machine.ts';
+import { findTopFolder } from '../permissions/sites-apart.ts';
+import { type Service, stateFolderOf } from '../records/installed-services.ts';
+import { isAppDir, readAppDir } from '../releases/app-dir.ts';
+import { appDirOf } from '../releases/release-record.ts';
 
 /* Where the repository of a service has the app. */
 

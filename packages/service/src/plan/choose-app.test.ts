@@ -1,7 +1,7 @@
 import { formatLine } from '@limpet/cli-base/app/as-is';
 import { resolveOptions } from '@limpet/config';
 import { expect, test } from 'vitest';
-import { deployArguments } from '../installed-services.ts';
+import { deployArguments } from '../records/installed-services.ts';
 import { chooseApp } from './choose-app.ts';
 
 test.each([

@@ -4,8 +4,8 @@ import { formatLine } from '@limpet/cli-base/app/as-is';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { parseStaticFolder, planPools, type Settings } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { isInside } from '../app-files.ts';
-import { hasApp, type Service } from '../installed-services.ts';
+import { isInside } from '../files/app-files.ts';
+import { hasApp, type Service } from '../records/installed-services.ts';
 import type { Place } from './choose-place.ts';
 import type { ServiceConfig, ServiceConfigs } from './read-config.ts';
 

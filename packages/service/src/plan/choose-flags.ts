@@ -2,9 +2,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Invocation, serviceFlag, usageError } from '@limpet/cli-base/line/command';
 import { planInnerPorts } from '../front/sites.ts';
 import { chooseDomains, chooseStartFlags, domainsOf, namesOf } from '../https/domains.ts';
-import type { InstalledService, Service } from '../installed-services.ts';
-import { chooseJobs } from '../jobs/choose-jobs.ts';
-import { hasIpv6 } from '../machine.ts';
+import { hasIpv6 } from '../machine/machine.ts';
+import type { InstalledService, Service } from '../records/installed-services.ts';
+import { chooseJobs } from './choose-jobs.ts';
 import { pushStepFlags } from './choose-push-steps.ts';
 
 /* The flags of `limpet start` in the service's unit. */

@@ -3,12 +3,12 @@ import { join, relative } from 'node:path';
 import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { usageError } from '@limpet/cli-base/line/command';
 import { packageFiles } from '@limpet/cli-base/package-files';
-import { isInside } from '../app-files.ts';
-import { realOf } from '../changes.ts';
 import { copiedCommandOf, copyFolderOf } from '../copies/limpet-copy.ts';
-import { findServiceAt, readServices, type Service, workingFolderOf } from '../installed-services.ts';
-import { findProjectTop } from '../push/app-dir.ts';
-import type { ServicePlan } from '../service-files.ts';
+import { isInside } from '../files/app-files.ts';
+import { realOf } from '../machine/changes.ts';
+import { findServiceAt, readServices, type Service, workingFolderOf } from '../records/installed-services.ts';
+import { findProjectTop } from '../releases/app-dir.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
 import type { Place } from './choose-place.ts';
 
 const commandInApp = 'node_modules/limpet/bin/limpet.js';

@@ -11,8 +11,8 @@ import {
   repositoryOf,
   type Service,
   serviceNamed,
-} from '../installed-services.ts';
-import { frontName } from '../service-files.ts';
+} from '../records/installed-services.ts';
+import { frontName } from '../systemd/service-files.ts';
 import { chooseAppDir } from './choose-app-dir.ts';
 
 /* Which service a command line means, and where that service lives. */

@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { usageError } from '@limpet/cli-base/line/command';
 import { flagOf, type ResolvedOptions, type Settings } from '@limpet/config';
-import { readServices, type Service } from '../installed-services.ts';
-import { addressesOfSocket, findFreePort, isTaken, portOf } from '../ports.ts';
-import type { ServicePlan } from '../service-files.ts';
+import { readServices, type Service } from '../records/installed-services.ts';
+import { addressesOfSocket, findFreePort, isTaken, portOf } from '../systemd/ports.ts';
+import type { ServicePlan } from '../systemd/service-files.ts';
 import type { StartFlags } from './choose-flags.ts';
 import type { ServiceConfigs } from './read-config.ts';
 

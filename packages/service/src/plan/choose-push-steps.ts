@@ -1,9 +1,9 @@
 import { readTestCommand, type TestCommand } from '@limpet/cli-base/deploy-test/test-runner';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
-import type { InstalledService, Service } from '../installed-services.ts';
 import { readBuild } from '../push/build.ts';
 import { readMigration } from '../push/migration.ts';
+import type { InstalledService, Service } from '../records/installed-services.ts';
 
 /* The commands that each push runs. They are kept in root's record, from which each install writes the hook. */
 

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
-import { findLoginNode, isLogin } from '../account.ts';
-import { isInside } from '../app-files.ts';
 import { isInCopy } from '../copies/limpet-copy.ts';
-import { type InstalledService, type Service, userOf } from '../installed-services.ts';
-import { type Account, findAccount, findNode, isRoot, systemPath } from '../machine.ts';
+import { isInside } from '../files/app-files.ts';
+import { type Account, findAccount, findNode, isRoot, systemPath } from '../machine/machine.ts';
+import { findLoginNode, isLogin } from '../records/account.ts';
+import { type InstalledService, type Service, userOf } from '../records/installed-services.ts';
 
 /* As whom the service runs, and on which Node. */
 

@@ -1,7 +1,7 @@
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
-import type { Service } from '../installed-services.ts';
-import { findLostJobs } from '../jobs/choose-jobs.ts';
+import type { Service } from '../records/installed-services.ts';
+import { findLostJobs } from './choose-jobs.ts';
 import { isRepeatable, splitValues, wordsOfFlags } from './flag-lists.ts';
 
 /* A command line that names the app sets all flags of `limpet start` anew, so it must repeat or drop those of the installed service. */

@@ -1,8 +1,8 @@
 import { printable } from '@limpet/core';
-import { realOf } from '../changes.ts';
-import { type Service, workingFolderOf } from '../installed-services.ts';
-import { type Account, asUser } from '../machine.ts';
-import { isNextOutput } from '../next-output.ts';
+import { isNextOutput } from '../files/next-output.ts';
+import { realOf } from '../machine/changes.ts';
+import { type Account, asUser } from '../machine/machine.ts';
+import { type Service, workingFolderOf } from '../records/installed-services.ts';
 import type { Place } from './choose-place.ts';
 
 /**

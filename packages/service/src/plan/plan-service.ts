@@ -2,13 +2,19 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
-import type { NamedFiles } from '../app-files.ts';
-import { outermost } from '../app-files.ts';
-import { realOf } from '../changes.ts';
+import type { NamedFiles } from '../files/app-files.ts';
+import { outermost } from '../files/app-files.ts';
 import { domainsOf, httpsFolderOf } from '../https/domains.ts';
-import { hasApp, type InstalledService, recordFileOf, type Service, stateFolderOf } from '../installed-services.ts';
-import { findProjectTop } from '../push/app-dir.ts';
-import { type ServicePlan, unitsFolder } from '../service-files.ts';
+import { realOf } from '../machine/changes.ts';
+import {
+  hasApp,
+  type InstalledService,
+  recordFileOf,
+  type Service,
+  stateFolderOf,
+} from '../records/installed-services.ts';
+import { findProjectTop } from '../releases/app-dir.ts';
+import { type ServicePlan, unitsFolder } from '../systemd/service-files.ts';
 import { appInFolder, assertFitsReleases, chooseApp } from './choose-app.ts';
 import { assertNoPassword, chooseFlags } from './choose-flags.ts';
 import { chooseLimpet } from './choose-limpet.ts';

@@ -1,12 +1,12 @@
 import { join, resolve } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { type ConfigFile, findConfigFiles, loadSettings, options, type ResolvedOptions } from '@limpet/config';
-import { isInside } from '../app-files.ts';
-import { realOf, statOf } from '../changes.ts';
-import { realStateOf } from '../installed-services.ts';
-import { type Account, asUser } from '../machine.ts';
-import { appFolderOf } from '../push/release-record.ts';
-import { isOpenToApp, loadAsUser } from '../read-settings.ts';
+import { isInside } from '../files/app-files.ts';
+import { realOf, statOf } from '../machine/changes.ts';
+import { type Account, asUser } from '../machine/machine.ts';
+import { realStateOf } from '../records/installed-services.ts';
+import { appFolderOf } from '../releases/release-record.ts';
+import { isOpenToApp, loadAsUser } from '../target/read-settings.ts';
 import type { StartFlags } from './choose-flags.ts';
 import type { Place } from './choose-place.ts';
 

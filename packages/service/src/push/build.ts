@@ -3,8 +3,9 @@ import { delimiter, join, relative } from 'node:path';
 import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt, LimpetError, printable } from '@limpet/core';
-import { tryProgram } from '../machine.ts';
-import { foldersUpTo } from './app-dir.ts';
+import { tryProgram } from '../machine/machine.ts';
+import { foldersUpTo } from '../releases/app-dir.ts';
+import { appFolderOf } from '../releases/release-record.ts';
 import { type BuildVariables, chooseBuildVariables, namesVariable, readBuildEnv } from './build-variables.ts';
 import {
   describeMissingManager,
@@ -14,7 +15,6 @@ import {
   type LockFile,
   missingLockFile,
 } from './package-manager.ts';
-import { appFolderOf } from './release-record.ts';
 import type { PushSite } from './site.ts';
 
 /** What the flags of the hook say about the build. */

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { printable } from '@limpet/core';
-import { isInside } from '../app-files.ts';
-import { realOf, statOf } from '../changes.ts';
-import { readSharedList } from '../shared-files.ts';
+import { isInside } from '../files/app-files.ts';
+import { realOf, statOf } from '../machine/changes.ts';
+import { fromAppDir } from '../releases/release-record.ts';
+import { readSharedList } from '../releases/shared-files.ts';
 import { adviseFlag, type BuildRequest } from './build.ts';
 import { formatNames } from './data-check.ts';
-import { fromAppDir } from './release-record.ts';
 import type { GitRepository } from './repository.ts';
 import { checkOutSubmodules, SubmoduleError } from './submodules.ts';
 

@@ -1,13 +1,10 @@
 import { join, normalize } from 'node:path';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { printable } from '@limpet/core';
-import { isInside } from '../app-files.ts';
-import { realOf } from '../changes.ts';
-import { foldersAbove } from '../file-kinds.ts';
-import { formatInstall } from '../own-files.ts';
-import { isAppCode, isListable, readSharedList, sharedListOf } from '../shared-files.ts';
-import { type FoundData, findData, type NextRelease } from './find-data.ts';
-import { LeaveList } from './leave-list.ts';
+import { isInside } from '../files/app-files.ts';
+import { foldersAbove } from '../files/file-kinds.ts';
+import { realOf } from '../machine/changes.ts';
+import { formatInstall } from '../permissions/own-files.ts';
 import {
   appDirOf,
   appFolderOf,
@@ -17,7 +14,10 @@ import {
   listReleases,
   readRecord,
   recordNamed,
-} from './release-record.ts';
+} from '../releases/release-record.ts';
+import { isAppCode, isListable, readSharedList, sharedListOf } from '../releases/shared-files.ts';
+import { type FoundData, findData, type NextRelease } from './find-data.ts';
+import { LeaveList } from './leave-list.ts';
 import type { GitRepository } from './repository.ts';
 import type { PushSite } from './site.ts';
 

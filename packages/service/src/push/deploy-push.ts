@@ -3,16 +3,8 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseStaticFolder } from '@limpet/config';
 import { attempt, messageOf } from '@limpet/core';
-import { realOf, statOf } from '../changes.ts';
-import { findDatabaseOrUploads } from '../file-kinds.ts';
-import { sharedListOf } from '../shared-files.ts';
-import { type BuildRequest, buildRelease } from './build.ts';
-import { checkOut, suggestAppDir } from './check-out.ts';
-import { formatNames, type ReleaseChange } from './data-check.ts';
-import { groupFiles } from './find-data.ts';
-import { migrate } from './migration.ts';
-import { finishEarlierPush, PendingPush } from './pending-push.ts';
-import { namesNoApp, readDeployWords, warnOfIgnoredApp } from './release-app.ts';
+import { findDatabaseOrUploads } from '../files/file-kinds.ts';
+import { realOf, statOf } from '../machine/changes.ts';
 import {
   appFolderOf,
   isInUse,
@@ -23,7 +15,15 @@ import {
   recordAppDir,
   recordMade,
   recordNamed,
-} from './release-record.ts';
+} from '../releases/release-record.ts';
+import { sharedListOf } from '../releases/shared-files.ts';
+import { type BuildRequest, buildRelease } from './build.ts';
+import { checkOut, suggestAppDir } from './check-out.ts';
+import { formatNames, type ReleaseChange } from './data-check.ts';
+import { groupFiles } from './find-data.ts';
+import { migrate } from './migration.ts';
+import { finishEarlierPush, PendingPush } from './pending-push.ts';
+import { namesNoApp, readDeployWords, warnOfIgnoredApp } from './release-app.ts';
 import type { SharedLinks } from './shared-links.ts';
 import type { DeployRelease, PushSite } from './site.ts';
 

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
-import { findOwnFiles, isInside } from '../app-files.ts';
+import { findOwnFiles, isInside } from '../files/app-files.ts';
+import { besideRelease, firstRelease, recordMade } from '../releases/release-record.ts';
 import { findData } from './find-data.ts';
-import { besideRelease, firstRelease, recordMade } from './release-record.ts';
 import { GitRepository } from './repository.ts';
 
 const site = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-push-')));

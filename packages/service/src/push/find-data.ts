@@ -1,7 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isInside, isPlaceholder, sqliteEndings, walk } from '../app-files.ts';
-import { realOf, statOf } from '../changes.ts';
+import { isInside, isPlaceholder, sqliteEndings, walk } from '../files/app-files.ts';
 import {
   dataFolderPattern,
   findDatabaseOrUploads,
@@ -13,10 +12,9 @@ import {
   looksLikeSqlite,
   plainUploadsPattern,
   sourcePattern,
-} from '../file-kinds.ts';
-import { isNextFile } from '../next-output.ts';
-import { isSameFile } from '../shared-files.ts';
-import { isSuperseded } from './handover.ts';
+} from '../files/file-kinds.ts';
+import { isNextFile } from '../files/next-output.ts';
+import { realOf, statOf } from '../machine/changes.ts';
 import {
   appDirOf,
   appFolderOf,
@@ -27,7 +25,9 @@ import {
   isOutsideApp,
   type ReleaseRecord,
   readRecord,
-} from './release-record.ts';
+} from '../releases/release-record.ts';
+import { isSameFile } from '../releases/shared-files.ts';
+import { isSuperseded } from './handover.ts';
 import type { GitRepository } from './repository.ts';
 
 /* Finds what the app has created or changed in a release, and the next release would lack or reset. */

@@ -1,9 +1,16 @@
 import { copyFileSync, linkSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hasLinkAbove } from '../app-files.ts';
-import { draftOf, pointLink, realOf, statOf } from '../changes.ts';
-import { isSqlite } from '../file-kinds.ts';
-import { appFolderOf, besideRelease, isLinkToShared, listReleases, readRecord, siteOf } from './release-record.ts';
+import { hasLinkAbove } from '../files/app-files.ts';
+import { isSqlite } from '../files/file-kinds.ts';
+import { draftOf, pointLink, realOf, statOf } from '../machine/changes.ts';
+import {
+  appFolderOf,
+  besideRelease,
+  isLinkToShared,
+  listReleases,
+  readRecord,
+  siteOf,
+} from '../releases/release-record.ts';
 
 /*
  * An app that saves a shared file by renaming a new one over it replaces the link in its release, so the newest content is there and not

@@ -1,7 +1,7 @@
 import { join, normalize } from 'node:path';
-import { isInside } from '../app-files.ts';
-import { readPresent, writeWhole } from '../changes.ts';
-import { findDatabaseOrUploads } from '../file-kinds.ts';
+import { isInside } from '../files/app-files.ts';
+import { findDatabaseOrUploads } from '../files/file-kinds.ts';
+import { readPresent, writeWhole } from '../machine/changes.ts';
 
 const clean = (path: string): string => normalize(path).replace(/(?<=.)\/$/, '');
 

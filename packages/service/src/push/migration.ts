@@ -5,7 +5,7 @@ import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt } from '@limpet/core';
 import { createMark, openDescriptor, ProcessGroup, ShellCommand } from '@limpet/system';
-import { appFolderOf, besideRelease } from './release-record.ts';
+import { appFolderOf, besideRelease } from '../releases/release-record.ts';
 import type { PushSite } from './site.ts';
 
 /*

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { foldersUpTo } from './app-dir.ts';
+import { foldersUpTo } from '../releases/app-dir.ts';
 import { describeMissingManager, describeOtherVersion, findProject, type LockFile } from './package-manager.ts';
 
 function lockFileOf(manifest: object, files: Readonly<Record<string, string>>): LockFile {

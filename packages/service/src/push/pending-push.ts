@@ -1,12 +1,8 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { messageOf } from '@limpet/core';
-import { readPresent, realOf, statOf, writeWhole } from '../changes.ts';
-import { findNamedPaths } from '../own-files.ts';
-import { DataCheck, formatNames, type ReleaseChange } from './data-check.ts';
-import { groupFiles } from './find-data.ts';
-import { Handover } from './handover.ts';
-import { hasMigrated, staysMigrated } from './migration.ts';
+import { readPresent, realOf, statOf, writeWhole } from '../machine/changes.ts';
+import { findNamedPaths } from '../permissions/own-files.ts';
 import {
   commitOf,
   forgetRelease,
@@ -15,7 +11,11 @@ import {
   pendingFolderOf,
   pruneRelease,
   readRecord,
-} from './release-record.ts';
+} from '../releases/release-record.ts';
+import { DataCheck, formatNames, type ReleaseChange } from './data-check.ts';
+import { groupFiles } from './find-data.ts';
+import { Handover } from './handover.ts';
+import { hasMigrated, staysMigrated } from './migration.ts';
 import { SharedLinks, withdrawAdded } from './shared-links.ts';
 import type { ClusterStatus } from './site.ts';
 

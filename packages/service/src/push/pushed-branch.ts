@@ -1,8 +1,8 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { realOf, statOf } from '../changes.ts';
-import { commitOf } from './release-record.ts';
+import { realOf, statOf } from '../machine/changes.ts';
+import { commitOf } from '../releases/release-record.ts';
 import type { GitRepository } from './repository.ts';
 import type { PushSite } from './site.ts';
 

@@ -1,7 +1,7 @@
 import { readConfiguredApp } from '@limpet/cli-base/line/flag-values';
 import { printable } from '@limpet/core';
-import type { Service } from '../installed-services.ts';
-import { appFolderOf } from './release-record.ts';
+import type { Service } from '../records/installed-services.ts';
+import { appFolderOf } from '../releases/release-record.ts';
 
 export const namesNoApp = 'has no configuration file with an "app", such as app: server.js in limpet.config.yaml';
 

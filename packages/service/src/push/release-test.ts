@@ -4,7 +4,7 @@ import { readConfiguredApp, readVersion } from '@limpet/cli-base/line/flag-value
 import type { ReleaseLink } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { QueryBody } from '@limpet/supervisor';
-import { endSignals } from './push-lock.ts';
+import { endSignals } from '../machine/push-lock.ts';
 import type { PushSite } from './site.ts';
 
 /** Tests a built release as `limpet deploy --test` would, and returns whether it may be deployed. */

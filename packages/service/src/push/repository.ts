@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, existsSync, globSync, linkSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { serviceError } from '../machine.ts';
+import { serviceError } from '../machine/machine.ts';
 
 /** Enough for the names of all files of a large repository. */
 const outputBytesMax = 256 * 1024 * 1024;

@@ -1,9 +1,7 @@
 import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hasLinkAbove, isInside, isPlaceholder, listed, sqliteEndings } from '../app-files.ts';
-import { Changes, draftOf, realOf, statOf } from '../changes.ts';
-import { holdsCode, isSameFile, readSharedList, sharedListOf } from '../shared-files.ts';
-import type { Handover } from './handover.ts';
+import { hasLinkAbove, isInside, isPlaceholder, listed, sqliteEndings } from '../files/app-files.ts';
+import { Changes, draftOf, realOf, statOf } from '../machine/changes.ts';
 import {
   appDirOf,
   appFolderOf,
@@ -12,7 +10,9 @@ import {
   listFiles,
   pendingFolderOf,
   siteOf,
-} from './release-record.ts';
+} from '../releases/release-record.ts';
+import { holdsCode, isSameFile, readSharedList, sharedListOf } from '../releases/shared-files.ts';
+import type { Handover } from './handover.ts';
 import type { GitRepository } from './repository.ts';
 
 /** Until its end, a push keeps the pushed files that it has `added` to `shared`, and its `updates` of an earlier push's files there. */

@@ -5,8 +5,8 @@ import { text as readAll } from 'node:stream/consumers';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { attempt, printable } from '@limpet/core';
 import { ShellCommand } from '@limpet/system';
-import { statOf } from '../changes.ts';
-import { tryProgram } from '../machine.ts';
+import { statOf } from '../machine/changes.ts';
+import { tryProgram } from '../machine/machine.ts';
 import { GitRepository, type Submodule } from './repository.ts';
 
 /*

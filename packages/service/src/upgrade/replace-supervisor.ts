@@ -1,9 +1,9 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runProgram, serviceError } from '../machine.ts';
-import { endSignals } from '../push/push-lock.ts';
-import type { Units } from '../units.ts';
+import { runProgram, serviceError } from '../machine/machine.ts';
+import { endSignals } from '../machine/push-lock.ts';
+import type { Units } from '../machine/units.ts';
 
 /*
  * The first half of `limpet upgrade`. A supervisor stops its cluster at every signal that it can handle, so it is killed. systemd starts the

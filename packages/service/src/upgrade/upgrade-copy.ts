@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExitCode } from '@limpet/cli-base/line/command';
 import { attempt } from '@limpet/core';
-import { Changes } from '../changes.ts';
 import { replacesCopy, versionOf } from '../copies/global-install.ts';
 import { addCopy, commandOfPackage, useCopy, usesMachineLimpet } from '../copies/limpet-copy.ts';
-import type { Service } from '../installed-services.ts';
-import { problemOf, serviceError, tryProgram } from '../machine.ts';
-import { endSignals } from '../push/push-lock.ts';
+import { Changes } from '../machine/changes.ts';
+import { problemOf, serviceError, tryProgram } from '../machine/machine.ts';
+import { endSignals } from '../machine/push-lock.ts';
+import type { Service } from '../records/installed-services.ts';
 import { replaceSupervisor } from './replace-supervisor.ts';
 import {
   checkTakeover,

@@ -1,9 +1,9 @@
 import type { ExitCode, Invocation } from '@limpet/cli-base/line/command';
 import { usesMachineLimpet } from '../copies/limpet-copy.ts';
-import type { Service } from '../installed-services.ts';
-import { serviceError } from '../machine.ts';
-import { formatUpgradeByRestart } from '../unit-checks.ts';
-import { Units } from '../units.ts';
+import { serviceError } from '../machine/machine.ts';
+import { Units } from '../machine/units.ts';
+import type { Service } from '../records/installed-services.ts';
+import { formatUpgradeByRestart } from '../systemd/unit-checks.ts';
 import { reloadUnits, replaceSupervisor } from './replace-supervisor.ts';
 import { getsNewCopy, upgradeCopy } from './upgrade-copy.ts';
 import { finish, prepare, restart, sayOf } from './upgrade-steps.ts';

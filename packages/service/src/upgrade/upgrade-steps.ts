@@ -1,9 +1,9 @@
 import { type ExitCode, type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { syncFront } from '../front/haproxy.ts';
-import { type Service, serviceAccountOf, startArguments, workingFolderOf } from '../installed-services.ts';
-import { serviceError, tryProgramAs } from '../machine.ts';
-import { parseResult, runAsUser } from '../run-as-user.ts';
-import type { Units } from '../units.ts';
+import { serviceError, tryProgramAs } from '../machine/machine.ts';
+import type { Units } from '../machine/units.ts';
+import { type Service, serviceAccountOf, startArguments, workingFolderOf } from '../records/installed-services.ts';
+import { parseResult, runAsUser } from '../target/run-as-user.ts';
 
 /*
  * Root's part of `limpet upgrade`. Only root can talk to systemd, and only the service's user may talk to the cluster. So the Limpet and the
