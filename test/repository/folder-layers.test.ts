@@ -21,6 +21,10 @@ const foldersByPackage = {
     ],
     ...['compression', 'proxy', 'websocket', 'http1', 'http2', 'fast-lane', 'listener'],
   ],
+  service: [
+    ...['machine', 'files', 'records', 'copies', 'releases', 'permissions', 'https', 'systemd', 'target'],
+    ...['front', 'upgrade', 'push', 'plan', 'install'],
+  ],
 };
 
 test.each(Object.entries(foldersByPackage))('the folders of %s import downwards only', (name, folders) => {

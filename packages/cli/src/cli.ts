@@ -9,18 +9,18 @@ import { adviseCommand, adviseWord } from '@limpet/cli-base/line/other-spellings
 import { formatError, openScreen, printableLines, type Screen } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
 import { attempt, type ErrorCode, LimpetError } from '@limpet/core';
-import { yieldToGlobalLimpet } from '@limpet/service/copies/launcher';
-import { becomeUser } from '@limpet/service/machine/machine';
-import { readServices } from '@limpet/service/records/installed-services';
 import {
+  becomeUser,
   findAppTarget,
   findCheckTarget,
   findClusterTarget,
+  readServices,
+  runAsUser,
   searchCluster,
   type Target,
-} from '@limpet/service/target/find-target';
-import { runAsUser } from '@limpet/service/target/run-as-user';
-import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
+  yieldToGlobalLimpet,
+} from '@limpet/service';
+import { stepFlag } from '@limpet/service/upgrade';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';

@@ -16,7 +16,7 @@ import {
   type Settings,
   tlsPairs,
 } from '@limpet/config';
-import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
+import { adviseOnCertbotFiles } from '@limpet/service';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';
 import { findStartProblems } from '../start/plan-start.ts';
 import { checkStatic } from '../start/plan-static.ts';

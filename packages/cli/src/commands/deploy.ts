@@ -15,7 +15,7 @@ import { formatError } from '@limpet/cli-base/terminal/screen';
 import { count, formatAge, ms } from '@limpet/cli-base/terminal/units';
 import { duration, options, type ReleaseLink, whole } from '@limpet/config';
 import { deployDefaults, LimpetError, verdicts } from '@limpet/core';
-import type { DeployRelease } from '@limpet/service/push/site';
+import type { DeployRelease } from '@limpet/service/push';
 import type { QueryBody, QueryResult, Status, VersionStatus } from '@limpet/supervisor';
 import { describeCanaries, describeFailures, describeRefusals, isPush } from '../output/deploy-notes.ts';
 import { moveToRelease } from '../start/release-config.ts';

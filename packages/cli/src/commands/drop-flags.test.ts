@@ -5,9 +5,8 @@ import { parseArguments } from '@limpet/cli-base/line/arguments';
 import { type Invocation, knownFlags } from '@limpet/cli-base/line/command';
 import { parseCommand } from '@limpet/cli-base/line/shell-line';
 import { openScreen } from '@limpet/cli-base/terminal/screen';
-import { describeDropped } from '@limpet/service/plan/drop-flags';
-import { planService } from '@limpet/service/plan/plan-service';
-import type { InstalledService } from '@limpet/service/records/installed-services';
+import type { InstalledService } from '@limpet/service';
+import { describeDropped, planService } from '@limpet/service/install';
 import { afterAll, describe, expect, test } from 'vitest';
 import { service } from './service.ts';
 

@@ -6,16 +6,24 @@ import { readTestCommand, testTimeoutFlag } from '@limpet/cli-base/deploy-test/t
 import { type Command, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { refuseProblems } from '@limpet/config';
 import { LimpetError, messageOf } from '@limpet/core';
-import { realOf } from '@limpet/service/machine/changes';
-import { ignoreSignals, lockPushes } from '@limpet/service/machine/push-lock';
-import { readBuild } from '@limpet/service/push/build';
-import { deployPush } from '@limpet/service/push/deploy-push';
-import { readMigration, reportMigration, waitForMigration } from '@limpet/service/push/migration';
-import { afterUpdate, beforeUpdate, branch, isForced, readUpdates } from '@limpet/service/push/pushed-branch';
-import { testRelease } from '@limpet/service/push/release-test';
-import { dropGitVariables, GitRepository } from '@limpet/service/push/repository';
-import { absentCodes, PushSite } from '@limpet/service/push/site';
-import { appFolderOf } from '@limpet/service/releases/release-record';
+import { appFolderOf, ignoreSignals, lockPushes, realOf } from '@limpet/service';
+import {
+  absentCodes,
+  afterUpdate,
+  beforeUpdate,
+  branch,
+  deployPush,
+  dropGitVariables,
+  GitRepository,
+  isForced,
+  PushSite,
+  readBuild,
+  readMigration,
+  readUpdates,
+  reportMigration,
+  testRelease,
+  waitForMigration,
+} from '@limpet/service/push';
 import { listUnapplied } from '../output/release-settings.ts';
 import { deployRelease } from './deploy.ts';
 import { readRunVariables } from './run.ts';

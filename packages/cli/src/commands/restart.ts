@@ -4,7 +4,7 @@ import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-runnin
 import { adviseWord } from '@limpet/cli-base/line/other-spellings';
 import { count } from '@limpet/cli-base/terminal/units';
 import { findFailedMainNode, verdicts } from '@limpet/core';
-import { findUpgradeWarnings } from '@limpet/service/target/upgrade-advice';
+import { findUpgradeWarnings } from '@limpet/service';
 import type { Status } from '@limpet/supervisor';
 import { formatReload, isLeftSetting } from '../output/format-events.ts';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';

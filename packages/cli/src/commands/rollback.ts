@@ -13,14 +13,15 @@ import {
 } from '@limpet/cli-base/line/command';
 import { runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { LimpetError, verdicts } from '@limpet/core';
-import { realOf } from '@limpet/service/machine/changes';
-import { serviceError } from '@limpet/service/machine/machine';
-import { hasMigrated, staysMigrated } from '@limpet/service/push/migration';
-import { describeRelease, restorePrevious } from '@limpet/service/push/previous-release';
-import { GitRepository } from '@limpet/service/push/repository';
-import { PushSite } from '@limpet/service/push/site';
-import { readServices, stateFolderOf } from '@limpet/service/records/installed-services';
-import { commitOf } from '@limpet/service/releases/release-record';
+import { commitOf, readServices, realOf, serviceError, stateFolderOf } from '@limpet/service';
+import {
+  describeRelease,
+  GitRepository,
+  hasMigrated,
+  PushSite,
+  restorePrevious,
+  staysMigrated,
+} from '@limpet/service/push';
 import { listUnapplied } from '../output/release-settings.ts';
 import { deployRelease, describeWait } from './deploy.ts';
 

@@ -4,18 +4,21 @@ import { scriptEndingPattern } from '@limpet/cli-base/line/arguments';
 import { clientCommand, findRunDir, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { LimpetError, shellWord } from '@limpet/core';
-import { isInside } from '@limpet/service/files/app-files';
-import { realOf, statOf } from '@limpet/service/machine/changes';
-import { findAccount, serviceError } from '@limpet/service/machine/machine';
 import {
+  appFolderOf,
+  findAccount,
+  isInside,
   readServices,
+  readUnitVariables,
+  realOf,
+  rootsFilesVariable,
   type Service,
+  serviceError,
   startArguments,
+  statOf,
   userOf,
   workingFolderOf,
-} from '@limpet/service/records/installed-services';
-import { appFolderOf } from '@limpet/service/releases/release-record';
-import { readUnitVariables, rootsFilesVariable } from '@limpet/service/systemd/unit-variables';
+} from '@limpet/service';
 import type { QueryResult } from '@limpet/supervisor';
 import { createMark, groupMarkName, ShellCommand } from '@limpet/system';
 import { hasTerminal } from '../start/run-cluster.ts';

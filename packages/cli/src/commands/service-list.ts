@@ -2,15 +2,21 @@ import { type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { formatTable } from '@limpet/cli-base/terminal/layout';
 import { refuseProblems } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
-import { findFrontWarnings } from '@limpet/service/front/haproxy';
-import { domainsOf } from '@limpet/service/https/domains';
-import { findAccount, isRoot } from '@limpet/service/machine/machine';
-import { Units } from '@limpet/service/machine/units';
-import { warnOfOpenFolder } from '@limpet/service/permissions/sites-apart';
-import { readServices, type Service, userOf } from '@limpet/service/records/installed-services';
-import { addressesOfSocket } from '@limpet/service/systemd/ports';
-import { askStatus, parseResult } from '@limpet/service/target/run-as-user';
-import { findUpgradeWarnings } from '@limpet/service/target/upgrade-advice';
+import {
+  addressesOfSocket,
+  askStatus,
+  domainsOf,
+  findAccount,
+  findFrontWarnings,
+  findUpgradeWarnings,
+  isRoot,
+  parseResult,
+  readServices,
+  type Service,
+  Units,
+  userOf,
+  warnOfOpenFolder,
+} from '@limpet/service';
 import type { Status } from '@limpet/supervisor';
 import { formatReason, formatStatus } from './status.ts';
 

@@ -3,23 +3,34 @@ import { type Command, flag, type Invocation, rare, usageError } from '@limpet/c
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { commonOptions, optionNames, refuseProblems, type Settings } from '@limpet/config';
 import { httpPort } from '@limpet/core';
-import { warnOfBlockedRenewals } from '@limpet/service/https/certbot-advice';
-import { listHttpRenewals } from '@limpet/service/https/certbot-files';
-import { namesOf } from '@limpet/service/https/domains';
-import { installService } from '@limpet/service/install/install-service';
-import { uninstallService } from '@limpet/service/install/uninstall-service';
-import { type Account, assertSystemd, serviceError } from '@limpet/service/machine/machine';
-import { lockServices } from '@limpet/service/machine/services-lock';
-import { describeOwnFiles } from '@limpet/service/permissions/own-files';
-import { enterAppDir } from '@limpet/service/plan/choose-app-dir';
-import { describeJobs } from '@limpet/service/plan/choose-jobs';
-import { findInstalled } from '@limpet/service/plan/choose-place';
-import { describeDropped } from '@limpet/service/plan/drop-flags';
-import { listBackupPaths, planService } from '@limpet/service/plan/plan-service';
-import { findKeysFile } from '@limpet/service/records/account';
-import { readServices, repositoryOf } from '@limpet/service/records/installed-services';
-import { filesOf, frontUnit, type ServicePlan } from '@limpet/service/systemd/service-files';
-import { adviseUpgrade, findUpgradeWarnings } from '@limpet/service/target/upgrade-advice';
+import {
+  type Account,
+  adviseUpgrade,
+  assertSystemd,
+  describeOwnFiles,
+  filesOf,
+  findKeysFile,
+  findUpgradeWarnings,
+  frontUnit,
+  listHttpRenewals,
+  lockServices,
+  namesOf,
+  readServices,
+  repositoryOf,
+  type ServicePlan,
+  serviceError,
+  warnOfBlockedRenewals,
+} from '@limpet/service';
+import {
+  describeDropped,
+  describeJobs,
+  enterAppDir,
+  findInstalled,
+  installService,
+  listBackupPaths,
+  planService,
+  uninstallService,
+} from '@limpet/service/install';
 
 export const service: Command = {
   name: 'service',

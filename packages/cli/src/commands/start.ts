@@ -25,8 +25,7 @@ import {
 } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '@limpet/drill/endpoint';
-import { adviseOnCertbotFiles } from '@limpet/service/https/certbot-advice';
-import { assertDataIsInPlace } from '@limpet/service/records/installed-services';
+import { adviseOnCertbotFiles, assertDataIsInPlace } from '@limpet/service';
 import {
   type ClusterLog,
   filterByLevel,

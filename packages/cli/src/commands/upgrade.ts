@@ -13,12 +13,16 @@ import { describeMove, runToCompletion } from '@limpet/cli-base/line/long-runnin
 import { printableLines } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
 import { isSupported, LimpetError, release } from '@limpet/core';
-import { serviceError } from '@limpet/service/machine/machine';
-import { isPushing } from '@limpet/service/machine/push-lock';
-import { readServices, repositoryOf, type Service } from '@limpet/service/records/installed-services';
-import { findUnitObstacle, formatUpgradeByRestart } from '@limpet/service/systemd/unit-checks';
-import { beginUpgrade } from '@limpet/service/upgrade/choose-services';
-import { stepFlag } from '@limpet/service/upgrade/upgrade-steps';
+import {
+  findUnitObstacle,
+  formatUpgradeByRestart,
+  isPushing,
+  readServices,
+  repositoryOf,
+  type Service,
+  serviceError,
+} from '@limpet/service';
+import { beginUpgrade, stepFlag } from '@limpet/service/upgrade';
 import type { OptionDifference, Status } from '@limpet/supervisor';
 import { readProcList } from '@limpet/system';
 import { formatChange } from '../output/format-events.ts';

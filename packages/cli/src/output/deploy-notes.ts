@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
 import { count } from '@limpet/cli-base/terminal/units';
 import type { ReleaseLink } from '@limpet/config';
-import { realOf } from '@limpet/service/machine/changes';
+import { realOf } from '@limpet/service';
 import type { Status, VersionStatus } from '@limpet/supervisor';
 
 // What the end of a deploy tells the owner, besides its result.

@@ -1,11 +1,8 @@
 import { basename } from 'node:path';
 import { connect, type Invocation } from '@limpet/cli-base/line/command';
 import { findConfigFiles } from '@limpet/config';
-import { isInside } from '@limpet/service/files/app-files';
-import { realOf } from '@limpet/service/machine/changes';
-import type { PushSite } from '@limpet/service/push/site';
-import { findServiceAt, readServices, type Service } from '@limpet/service/records/installed-services';
-import { appFolderOf } from '@limpet/service/releases/release-record';
+import { appFolderOf, findServiceAt, isInside, readServices, realOf, type Service } from '@limpet/service';
+import type { PushSite } from '@limpet/service/push';
 import type { QueryResult } from '@limpet/supervisor';
 import { formatChange } from './format-events.ts';
 

@@ -5,10 +5,7 @@ import { foldersFrom } from '@limpet/cli-base/app/app-file';
 import { findReleaseLink, logicalFolder } from '@limpet/cli-base/app/release-link';
 import { parseStaticFolder, planPools, refuseProblems, type Settings, type StaticPlan } from '@limpet/config';
 import { attempt } from '@limpet/core';
-import { isInside } from '@limpet/service/files/app-files';
-import { realOf } from '@limpet/service/machine/changes';
-import { readServices } from '@limpet/service/records/installed-services';
-import { findWritablePaths } from '@limpet/service/releases/writable-paths';
+import { findWritablePaths, isInside, readServices, realOf } from '@limpet/service';
 
 type Shell = Parameters<typeof logicalFolder>[0];
 

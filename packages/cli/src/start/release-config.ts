@@ -2,7 +2,7 @@ import { isAbsolute, join } from 'node:path';
 import type { AppCommand } from '@limpet/cli-base/app/app-command';
 import type { Invocation } from '@limpet/cli-base/line/command';
 import { type AppOptions, type Config, loadSettings, type ReleaseLink } from '@limpet/config';
-import { isInside } from '@limpet/service/files/app-files';
+import { isInside } from '@limpet/service';
 import type { StartRequest } from './plan-start.ts';
 
 /* A configuration file that lies in the app's release, so that each release has its own. */
