@@ -3,11 +3,13 @@ import { readSource } from './source-text.ts';
 import { isCode, isTest, type SourceFile } from './tree.ts';
 
 const folderFilesMax = 25;
+/** It has a file for each command, so its names are a list that users know. */
+const commandsFolder = 'packages/cli/src/commands';
 
 /** Folders with too many files to take in at a glance. Sources and tests are counted separately. */
 export function findLargeFolders(files: readonly SourceFile[]): readonly string[] {
   const counts = new Map<string, number>();
-  for (const { path } of files.filter((file) => isCode(file.path))) {
+  for (const { path } of files.filter((file) => isCode(file.path) && posix.dirname(file.path) !== commandsFolder)) {
     const group = `${isTest(path) ? 'test' : 'source'} files in ${posix.dirname(path)}`;
     counts.set(group, (counts.get(group) ?? 0) + 1);
   }

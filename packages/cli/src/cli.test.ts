@@ -3,10 +3,10 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { formatCommandHelp, formatHelp, screenLines } from '@limpet/cli-base/line/help';
 import { environmentOf, flagOf, optionNames, options } from '@limpet/config';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandGroups, commands, readCommandLine } from './cli.ts';
+import { formatCommandHelp, formatHelp, screenLines } from './output/help.ts';
 
 const bin = fileURLToPath(new URL('../../limpet/bin/limpet.js', import.meta.url));
 const built = existsSync(fileURLToPath(new URL('../dist/cli.js', import.meta.url)));

@@ -18,7 +18,7 @@ import {
   readOnly,
   readPaths,
   readReportFile,
-} from './trial-flags.ts';
+} from '../steps/drill-flags.ts';
 
 /** Options of `limpet start` that every row with Limpet gets. */
 const passedOn: readonly OptionName[] = [

@@ -1,10 +1,10 @@
 import { clientCommand, flag, jsonFlag } from '@limpet/cli-base/line/command';
 import { findUpstream, readFlag, readTarget } from '@limpet/cli-base/line/flag-values';
-import { describeLeaving, describeMove, runToCompletion } from '@limpet/cli-base/line/long-running-command';
+import { describeLeaving, runToCompletion } from '@limpet/cli-base/line/long-running-command';
 import { duration } from '@limpet/config';
 import { verdicts } from '@limpet/core';
 import { describeDrain } from '../output/format-pools.ts';
-import { drainJob, findJob, undrainJob } from './jobs.ts';
+import { drainJob, findJob } from '../steps/jobs.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
 
@@ -48,30 +48,6 @@ export const drain = clientCommand({
         return upstream.mode === 'serve' ? `another command has cancelled the drain of ${node}` : null;
       },
       done: (status) => (findUpstream(status, node) === null ? `${node} is drained and down` : `${node} is drained`),
-    });
-  },
-});
-
-export const undrain = clientCommand({
-  name: 'undrain',
-  usage: 'undrain <node>|<job> [--json]',
-  summary: 'returns a drained node to service, or cancels its drain',
-  about:
-    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in service and has its share of the sessions. A drained upstream gets new users again, and a drained job runs again.',
-  words: [1, 1],
-  wordName: 'a node or a job',
-  examples: [['limpet undrain n2', 'after limpet drain n2']],
-  async run(call) {
-    const job = await findJob(call);
-    if (job !== null) return undrainJob(call, job);
-    const node = await readTarget(call);
-    return runToCompletion(call, {
-      question: 'undrain',
-      body: { node },
-      isDone: (status) => findUpstream(status, node)?.mode === 'serve' || verdicts.undrain(node).isDone(status),
-      describe: describeMove,
-      failure: (status) => (findUpstream(status, node) === null ? verdicts.undrain(node).failure(status) : null),
-      done: `${node} is back in service`,
     });
   },
 });

@@ -24,7 +24,7 @@ import {
   readOnly,
   readPaths,
   readReportFile,
-} from './trial-flags.ts';
+} from '../steps/drill-flags.ts';
 
 /** Options of `limpet start` that a drill passes on. */
 const passedOn: readonly OptionName[] = [

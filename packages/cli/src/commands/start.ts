@@ -2,7 +2,6 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { resolveApp } from '@limpet/cli-base/app/app-command';
 import { readManifest } from '@limpet/cli-base/app/app-file';
-import { ownInstallation } from '@limpet/cli-base/app/installation';
 import { scriptsOf } from '@limpet/cli-base/app/npm-scripts';
 import { findReleaseLink, resolveLink } from '@limpet/cli-base/app/release-link';
 import { parseArguments } from '@limpet/cli-base/line/arguments';
@@ -10,7 +9,6 @@ import type { Command, ExitCode, Invocation } from '@limpet/cli-base/line/comman
 import { findRunDir, knownFlags, usageError, withAppOfFile } from '@limpet/cli-base/line/command';
 import { packageFiles } from '@limpet/cli-base/package-files';
 import { isJournal } from '@limpet/cli-base/terminal/journal';
-import { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import {
   type Config,
   commonOptions,
@@ -37,7 +35,9 @@ import { withDatabaseRemedies } from '../output/database-remedies.ts';
 import { withLogFile } from '../output/file-log.ts';
 import { type NodeNoteFacts, suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
+import { LineWriter } from '../output/line-writer.ts';
 import { withRawOutput } from '../output/raw-log.ts';
+import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
 import { planStatic } from '../start/plan-static.ts';
 import { findReleaseConfig, moveToRelease, openJobReader } from '../start/release-config.ts';

@@ -1,6 +1,7 @@
 import type { WhyResult } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { formatSession, formatWhy } from './sessions.ts';
+import { formatSession } from './session.ts';
+import { formatWhy } from './why.ts';
 
 const answer: WhyResult = {
   hash: '629011ec',

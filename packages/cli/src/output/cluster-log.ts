@@ -1,5 +1,4 @@
 import { wrap } from '@limpet/cli-base/terminal/layout';
-import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { formatOutput, runsApp } from '@limpet/cli-base/terminal/log-entries';
 import { formatError, ProgressLine, type Screen } from '@limpet/cli-base/terminal/screen';
 import { ms } from '@limpet/cli-base/terminal/units';
@@ -14,6 +13,7 @@ import {
   formatReload,
   formatTakeover,
 } from './format-events.ts';
+import type { LineWriter } from './line-writer.ts';
 import { StartProgress } from './start-progress.ts';
 
 /** Logs cluster events as text or JSON. Events never contain cookies or session ids. */

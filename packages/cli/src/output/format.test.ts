@@ -2,11 +2,12 @@ import { formatOutput } from '@limpet/cli-base/terminal/log-entries';
 import { ms } from '@limpet/cli-base/terminal/units';
 import type { DeathReport } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { formatPause, formatResume } from '../commands/signals.ts';
-import { formatStatus } from '../commands/status.ts';
+import { formatPause } from '../commands/pause.ts';
+import { formatResume } from '../commands/resume.ts';
 import { openPrettyLog } from './cluster-log.ts';
 import { formatBanner, formatReady, suggestCommands } from './format-banner.ts';
 import { formatDeath, formatKill, formatReason } from './format-events.ts';
+import { formatStatus } from './format-status.ts';
 
 const facts = {
   version: '0.1.0',

@@ -1,11 +1,11 @@
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { describe, expect, test } from 'vitest';
 import type { ClusterLog, StartFacts } from './cluster-log.ts';
 import { withPriorities } from './journal-log.ts';
 import { openJsonLog } from './json-log.ts';
+import { LineWriter } from './line-writer.ts';
 import { withRawOutput } from './raw-log.ts';
 
 type Format = (writer: LineWriter) => ClusterLog;

@@ -1,8 +1,8 @@
 import { priorityPrefixes } from '@limpet/cli-base/terminal/journal';
-import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { type OutputEntry, parseOutputEntry } from '@limpet/cli-base/terminal/log-entries';
 import type { LogLevel } from '@limpet/core';
 import { type ClusterLog, levelOf } from './cluster-log.ts';
+import type { LineWriter } from './line-writer.ts';
 
 /** An app that is written for the journal begins a line with its priority. */
 const ownPriorityPattern = /^<[0-7]>/;

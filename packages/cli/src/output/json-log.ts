@@ -1,4 +1,3 @@
-import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from '@limpet/cli-base/terminal/log-entries';
 import { withTypedCommands } from '@limpet/cli-base/terminal/typed-commands';
 import { attempt, printable } from '@limpet/core';
@@ -13,6 +12,7 @@ import {
   formatReload,
   formatTakeover,
 } from './format-events.ts';
+import type { LineWriter } from './line-writer.ts';
 
 /** One JSON object per line, without control characters. With `hasTime` false, the caller gives each line its time. */
 export function createJsonLogger(destination: pino.DestinationStream, hasTime = true): pino.Logger {

@@ -1,6 +1,6 @@
-import type { LineWriter } from '@limpet/cli-base/terminal/line-writer';
 import { runsApp } from '@limpet/cli-base/terminal/log-entries';
 import type { ClusterLog } from './cluster-log.ts';
+import type { LineWriter } from './line-writer.ts';
 
 /** How a worker begins what it says itself. */
 const ownPrefix = 'limpet: ';

@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { balancerEntry } from '@limpet/balancer/entry';
 import type { AppCommand } from '@limpet/cli-base/app/app-command';
-import { chooseInstallation, ownInstallation } from '@limpet/cli-base/app/installation';
 import { packageFiles } from '@limpet/cli-base/package-files';
 import {
   type AppOptions,
@@ -18,6 +17,7 @@ import {
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import { preloadEntry } from '@limpet/worker/entry';
+import { chooseInstallation, ownInstallation } from './installation.ts';
 
 export interface StartRequest {
   readonly settings: Settings;

@@ -1,5 +1,4 @@
 import { resolveApp } from '@limpet/cli-base/app/app-command';
-import { chooseInstallation, ownInstallation } from '@limpet/cli-base/app/installation';
 import { type Command, flag, jsonFlag, withAppOfFile } from '@limpet/cli-base/line/command';
 import { formatTable } from '@limpet/cli-base/terminal/layout';
 import {
@@ -18,6 +17,7 @@ import {
 } from '@limpet/config';
 import { adviseOnCertbotFiles } from '@limpet/service';
 import { describeReleaseConfig, findReleaseService } from '../output/release-settings.ts';
+import { chooseInstallation, ownInstallation } from '../start/installation.ts';
 import { findStartProblems } from '../start/plan-start.ts';
 import { checkStatic } from '../start/plan-static.ts';
 

@@ -1,6 +1,6 @@
+import { type Command, clientOptions, serviceFlag, takesService } from '@limpet/cli-base/line/command';
+import { wrap } from '@limpet/cli-base/terminal/layout';
 import { environmentOf, flagOf, type OptionName, options } from '@limpet/config';
-import { wrap } from '../terminal/layout.ts';
-import { type Command, clientOptions, serviceFlag, takesService } from './command.ts';
 
 /** Help that goes to a pipe, such as a pager, fits the usual terminal. */
 const widthFor = (columns: number): number => (Number.isFinite(columns) ? Math.min(columns, 100) : 80);

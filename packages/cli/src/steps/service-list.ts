@@ -18,7 +18,7 @@ import {
   warnOfOpenFolder,
 } from '@limpet/service';
 import type { Status } from '@limpet/supervisor';
-import { formatReason, formatStatus } from './status.ts';
+import { formatReason, formatStatus } from '../output/format-status.ts';
 
 /* `limpet status` outside the folders of several services. */
 

@@ -18,7 +18,7 @@ test('writes many lines in order', async () => {
   rmSync(folder, { recursive: true });
 });
 
-const built = JSON.stringify(new URL('../../dist/terminal/line-writer.js', import.meta.url).href);
+const built = JSON.stringify(new URL('../../dist/output/line-writer.js', import.meta.url).href);
 
 test('does not throw when the reader has gone', () => {
   const program = `

@@ -1,8 +1,8 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
+import { packageFiles } from '@limpet/cli-base/package-files';
 import { isSupported, LimpetError } from '@limpet/core';
-import { packageFiles } from '../package-files.ts';
 
 /** One installed copy of the package. */
 export interface Installation {
