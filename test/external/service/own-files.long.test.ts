@@ -282,7 +282,7 @@ describe('two sites on one server', () => {
   const files = '/srv/till/.git/config /srv/till/server/app.mjs /srv/till/server/config/production.json';
   const countReadable = async (user: string, paths = files): Promise<number> =>
     Number(await host.run(`for path in ${paths}; do ! runuser -u ${user} -- test -r $path || echo; done | wc -l`));
-  const warning = /user\s+of\s+wine\s+can\s+read\s+\/srv\/till/;
+  const warning = /other\s+sites\s+\(wine\)\s+can\s+read\s+\/srv\/till/;
 
   test("cannot read each other's checkouts, without a restart, and other users notice no change", async () => {
     await till.create();

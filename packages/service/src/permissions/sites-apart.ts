@@ -96,7 +96,7 @@ export function keepSitesApart(plan: Service, changes: Changes): void {
     };
     const before = findIntruders(folder, outside);
     editAcls([top], edit, changes, { grantsNothing: true });
-    const intruders = findIntruders(folder, outside).join(' and ');
+    const intruders = findIntruders(folder, outside).join(', ');
     if (intruders !== '') {
       const close = formatCommand(['chmod', 'g+rx,o=', top]);
       // A new site has no user yet, and its next install gives that user's group the folder.
@@ -104,11 +104,11 @@ export function keepSitesApart(plan: Service, changes: Changes): void {
       const remedy = isRunning ? `${formatCommand(['chgrp', userOf(site), top])} && ${close}` : close;
       throw serviceError(
         printable(
-          `the user ${intruders} could read the files of ${site.name}, because Limpet cannot set an ACL on ${top}. To close that folder to all other users, run: ${remedy}`,
+          `other sites (${intruders}) could read the files of ${site.name}, because Limpet cannot set an ACL on ${top}. To close that folder to all other users, run: ${remedy}`,
         ),
       );
     }
-    if (before.length > 0) changes.say(printable(`closed ${top} to the user of ${before.join(' and ')}`));
+    if (before.length > 0) changes.say(printable(`closed ${top} to other sites (${before.join(', ')})`));
   }
 }
 
@@ -124,7 +124,7 @@ export function warnOfOpenFolder(site: Service | undefined): readonly string[] {
   if (intruders.length === 0) return [];
   return [
     printable(
-      `warning: the user of ${intruders.join(' and ')} can read ${site.folder}. To keep the sites apart, run: limpet service install --service ${site.name}`,
+      `warning: other sites (${intruders.join(', ')}) can read ${site.folder}. To keep the sites apart, run: limpet service install --service ${site.name}`,
     ),
   ];
 }
