@@ -22,7 +22,7 @@ process.kill(process.pid, 'SIGKILL');`;
 
 const whole = '3 bytes A=1';
 const limpet = '/srv/shop/node_modules/limpet/bin/limpet.js';
-const install = 'service install app.js --port 8100 --admin-port 8101 --balancers 1 --writable till.db';
+const install = 'service install app.js --port 8100 --admin-port 8101 --balancers 1';
 const get = (path = ''): Promise<string> => host.run(`curl -sS -m 60 http://127.0.0.1:8100/${path}`);
 
 beforeAll(async () => {
@@ -43,7 +43,7 @@ const removeService = `systemctl stop till.service till.socket || true
 /** Returns the number of changes at which the command was killed. `check` runs after each kill, before the command is repeated. */
 async function killAtEachChange(prepare: string, command: string, check?: () => Promise<void>): Promise<number> {
   for (let change = 1; ; change++) {
-    await host.run(`${prepare}\ncd /srv/till`);
+    await host.run(prepare);
     const killed = await host.attempt(
       `cd /srv/till\numask 077\nKILL_AT=${change} sh -c 'node --import /srv/kill.mjs ${limpet} ${command}; exit'`,
     );
@@ -73,7 +73,7 @@ test.each(['the same file system', 'another file system'])(
   async (where) => {
     const mount = where === 'another file system' ? 'mount -t tmpfs -o mode=755 tmpfs /srv/till' : 'true';
     await host.run(`mkdir -p /srv/till\n${mount}`);
-    expect(await killAtEachChange(copyApp, install)).toBeGreaterThan(30);
+    expect(await killAtEachChange(copyApp, `${install} --writable till.db --writable uploads`)).toBeGreaterThan(30);
     await host.run(`${removeService}\n! mountpoint -q /srv/till || umount /srv/till`);
   },
   loopMs,
@@ -82,7 +82,7 @@ test.each(['the same file system', 'another file system'])(
 test(
   'a service that gets --git never serves without its data, and the next install finishes the change',
   async () => {
-    const prepare = `${copyApp}\ncd /srv/till\nchown -R 4242 .\nuseradd --system -u 4242 -U -d /var/lib/till till\nnode ${limpet} ${install.replace(' --writable till.db', '')}`;
+    const prepare = `${copyApp}\ncd /srv/till\nchown -R 900 .\nuseradd --system -u 900 -U -d /var/lib/till till\nnode ${limpet} ${install}`;
     const check = async (): Promise<void> => {
       // As after a reboot. The app owns its folder, so it could create an empty database there.
       const { code } = await host.attempt('systemctl restart till');

@@ -218,12 +218,10 @@ describe('the data and the secrets of a service', () => {
       ${log.install} --writable uploads --writable shop.db\ngrep .env.committed /var/lib/log/closed.json`);
     expect([await log.put('/rows/a'), await log.get('/')]).toEqual(['saved', 'visit 1']);
 
-    await log.run(
-      `cp /srv/shop/${tarballName} limpet.tgz\nrm -r node_modules/limpet package-lock.json\nnpm install\nnpx limpet upgrade`,
-    );
+    await log.run(`npm install /srv/shop/${tarballName}\nnpx limpet upgrade`);
     await log.run('npx limpet service install --git\nlimpet service install\ntest ! -e /var/lib/log/closed.json');
     expect(await sharedBy('log')).toEqual(['.env', '?limpet.config.yaml', 'shop.db', 'signing', 'uploads']);
-    await log.push('echo A=2 >.env.committed\necho "idle: 2h" >limpet.config.yaml');
+    expect(await log.push('echo A=2 >.env.committed\necho "idle: 2h" >limpet.config.yaml')).not.toContain('exited');
     await log.run('runuser -u writer -- sed -i s/private/private/ .env');
     await host.reboot();
     expect(await host.run('cd /var/lib/log/current\ncat .env.committed limpet.config.yaml')).toBe('A=2\nidle: 2h');
