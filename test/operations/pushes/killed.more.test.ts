@@ -1,4 +1,5 @@
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitUntil } from '../../support/wait-until.ts';
 import { startKilledSite } from './killed-site.ts';
@@ -16,6 +17,7 @@ test('a start serves the release of a killed push only if the supervisor has fin
     expect((await pushing).code).not.toBe(0);
   };
   const first = realpathSync(at('current'));
+  write(join(site.work, 'uploads/new/picture'), '');
   await site.commit('watched');
   // It has all users, but could still be rolled back.
   await killHookWhen(async () => (await served()) === 'watched watched', '1h');
@@ -23,7 +25,7 @@ test('a start serves the release of a killed push only if the supervisor has fin
   await site.restart();
   expect(await served()).toBe('first first');
 
-  await site.sh('git rm -q uploads/watched');
+  await site.sh('git rm -qr uploads/watched uploads/new');
   await site.commit('second');
   site.save('saved');
   write(at('hold-second'), '');
@@ -36,7 +38,7 @@ test('a start serves the release of a killed push only if the supervisor has fin
   const { code, output } = await site.push();
   expect([code, output.includes('Building')], output).toEqual([0, false]);
   await site.expectFinished('second', 'first', 'saved');
-  expect([readdirSync(at('releases')).length, existsSync(at('shared/uploads/watched'))]).toEqual([2, false]);
+  expect([readdirSync(at('releases')).length, readdirSync(at('shared/uploads'))]).toEqual([2, ['first', 'second']]);
 });
 
 test('a push has succeeded when its release serves, whatever fails later, and a rollback finishes a killed one first', async () => {

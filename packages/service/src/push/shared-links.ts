@@ -1,7 +1,17 @@
-import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
+import { attempt } from '@limpet/core';
 import { hasLinkAbove, isInside, isPlaceholder, listed, sqliteEndings } from '../files/app-files.ts';
-import { Changes, draftOf, realOf, statOf } from '../machine/changes.ts';
+import { Changes, draftOf, readPresent, realOf, statOf } from '../machine/changes.ts';
 import {
   appDirOf,
   appFolderOf,
@@ -30,12 +40,25 @@ function copyWhole(from: string, to: string): void {
   renameSync(draftOf(to), to);
 }
 
+/** Lists the folders that a push has made in `shared`, each with a NUL behind it. */
+const madeFoldersOf = (site: string): string => join(pendingFolderOf(site), 'folders');
+
+function makeSharedFolder(site: string, folder: string): void {
+  if (statOf(folder) !== undefined) return;
+  makeSharedFolder(site, dirname(folder));
+  appendFileSync(madeFoldersOf(site), `${folder}\0`);
+  new Changes().makeFolder(folder);
+}
+
 /** Takes out of `shared` what a push that was not deployed has put there. A file that the app has changed meanwhile is data. */
 export function withdrawAdded(site: string): void {
   for (const { kept, home } of listKept(site, 'added')) {
     rmSync(draftOf(home), { force: true });
     if (isSameFile(kept, home) && !statOf(`${home}-wal`)?.size) rmSync(home);
   }
+  const folders = (readPresent(madeFoldersOf(site)) ?? '').split('\0').slice(0, -1);
+  // A folder in which the app has put files stays.
+  for (const folder of folders.toReversed()) attempt(() => rmdirSync(folder), undefined);
 }
 
 /** Links the shared paths into a new release. What git tracks is code, unless the operator has named it. */
@@ -145,8 +168,9 @@ export class SharedLinks {
       return kept;
     };
     if (statOf(home) === undefined) {
-      new Changes().makeFolder(dirname(home));
-      copyWhole(keep('added'), home);
+      const kept = keep('added');
+      makeSharedFolder(this.#site, dirname(home));
+      copyWhole(kept, home);
     } else if (real === null || isSameFile(own, real)) return;
     else if (!this.#isNamed(path) && this.#repository.hasContent(real)) keep('updates');
     else this.unused.add(path);
