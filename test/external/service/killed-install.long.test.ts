@@ -59,7 +59,7 @@ async function killAtEachChange(prepare: string, command: string, check?: () => 
       page: whole,
       warnings: null,
     });
-    const left = await host.run(`systemctl is-enabled till\nlimpet status >/dev/null
+    const left = await host.run(`systemctl is-enabled till\nlimpet status --service till >/dev/null
       find /srv/till /var/lib/till* /etc/limpet /etc/systemd/system /run -maxdepth 3 -name '*-by-limpet*' -o -name left -o -name moving -o -name 'limpet-install-till'`);
     expect({ place, left }).toEqual({ place, left: 'enabled' });
     if (command.includes('--git')) expect(await get('folder'), place).toBe('/var/lib/till/releases/0-installed');
