@@ -297,6 +297,8 @@ describe('two sites on one server', () => {
     expect(await Promise.all(['till', 'wine', 'www-data'].map((user) => countReadable(user)))).toEqual([3, 0, 3]);
     expect(await countReadable('till', '/srv/wine/app.mjs')).toBe(0);
     expect(await host.run('systemctl show -p InvocationID till')).toBe(started);
+    for (const user of ['till', 'wine'])
+      expect(await host.run(`cd /\nrunuser -u ${user} -- limpet status --service ${user}`)).toContain('n1');
   });
 
   test('stay apart after chmod 755, and the status warns after chmod 705 until the next install of either', async () => {

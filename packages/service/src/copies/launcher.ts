@@ -96,10 +96,15 @@ export function prepareLauncher(
   const isBehind = (): boolean => service.hasReleases && isNewer(release.version, versionOf(command));
   const needsCopy =
     !usesMachineLimpet(service) && (isNodeExposed || (account.uid !== 0 && isExposed(command)) || isBehind());
-  if (needsCopy && !isRunningCopy(name)) useCopy(name, addCopy(name, changes), changes);
+  // The users of the other sites cannot read the app's folder.
+  const needsFallback = !needsCopy && !usesMachineLimpet(service) && readServices().some((one) => one.name !== name);
+  if ((needsCopy || needsFallback) && !isRunningCopy(name)) useCopy(name, addCopy(name, changes), changes);
   const node = isNodeExposed ? copyNode(name, changes) : service.node;
   const file = needsCopy ? copiedCommandOf(name) : command;
-  return { file, launcher: formatLauncher(formatGlobalLines(node, file), formatExec(node, file)) };
+  const fallback = needsFallback
+    ? `[ -r ${formatCommand([file])} ] || ${formatExec(node, copiedCommandOf(name))}\n`
+    : '';
+  return { file, launcher: formatLauncher(formatGlobalLines(node, file), fallback + formatExec(node, file)) };
 }
 
 /** The service whose launcher the machine has, if that is from Limpet 4.0.0 or earlier, and so hides a global install. */
@@ -108,11 +113,15 @@ function findEarlierOwner(): InstalledService | undefined {
   return present?.includes(launchedVariable) ? undefined : readServices().find(({ launcher }) => launcher === present);
 }
 
-/** Leaves the launcher of another service, npm's symlink, and a file that a person has changed. */
+/** Whether the users of all sites can run this launcher. */
+const hasCopy = (launcher: string): boolean => launcher.includes(copiesFolder);
+
+/** Leaves the launcher of another service if all sites can run it. Also leaves npm's symlink, and a file that a person has changed. */
 export function installLauncher(text: string, installed: InstalledService | undefined, changes: Changes): void {
   const present = readLauncher();
   if (present === text) return;
-  if (present !== null && present !== installed?.launcher && findEarlierOwner() === undefined) return;
+  const isClosed = readServices().some(({ launcher }) => launcher === present && !hasCopy(launcher));
+  if (present !== null && present !== installed?.launcher && !isClosed && findEarlierOwner() === undefined) return;
   writeLauncher(text, changes);
   changes.say(`wrote ${launcherFile}`);
 }
@@ -151,7 +160,7 @@ function writeLauncher(text: string, changes: Changes): void {
 
 /** Call it when the service's record is gone. If the launcher is that service's, it becomes another's, or is removed with the last. */
 export function passLauncherOn({ launcher }: InstalledService): void {
-  const [next] = readServices();
+  const next = readServices().find((one) => hasCopy(one.launcher)) ?? readServices()[0];
   if (readLauncher() === launcher) {
     if (next === undefined) rmSync(launcherFile);
     else writeWhole(isLinked() ? scriptFile : launcherFile, next.launcher);

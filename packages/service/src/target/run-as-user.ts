@@ -1,6 +1,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Duplex, pipeline } from 'node:stream';
 import { runnerVariable } from '@limpet/cli-base/deploy-test/test-runner';
 import type { ExitCode } from '@limpet/cli-base/line/command';
@@ -58,7 +59,7 @@ export async function runAsUser(
   const changesRelease =
     verb === 'rollback' && others.includes('--previous') && !(service && usesMachineLimpet(service));
   const command =
-    service !== undefined && !changesRelease && existsSync(service.command) ? service.command : packageFiles.command;
+    service !== undefined && !changesRelease && existsSync(service.command) ? service.command : findOwnCommand(service);
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
   const checked = target.kind === 'service' && verb === 'check' ? target.service : null;
   const given = checked === null ? [] : startArguments({ start: { ...checked.start, rest: [] } });
@@ -98,6 +99,12 @@ export async function runAsUser(
   for (const signal of signals) process.off(signal, passOn);
   screen.lines(warnings);
   return code ?? 130;
+}
+
+/** This Limpet. If it is in the folder of another site, which the service's user cannot read, the service's own takes its place. */
+function findOwnCommand(service: Service | undefined): string {
+  const ofService = service ? [join(service.folder, 'node_modules/limpet/bin/limpet.js'), service.command] : [];
+  return [packageFiles.command, ...ofService].find(existsSync) ?? packageFiles.command;
 }
 
 /** The object that a command with `--json` has printed. A configuration file may print lines of its own. */
