@@ -1,3 +1,4 @@
+import type { Stats } from 'node:fs';
 import { type ConfiguredHeaders, placementRingOf, servingVersionSlot } from '@limpet/core';
 import { AssetDownstream } from '../compression/asset-downstream.ts';
 import { dependsOnCoding, withVary } from '../compression/negotiation.ts';
@@ -81,9 +82,11 @@ export class FileRoute {
   /** For the app's response. An app that still serves the uploads itself accepts paths that Limpet does not, and files that it withholds. */
   sandboxUpload(head: ResponseHead): void {
     if (head.status !== 200 && head.status !== 206) return;
-    // Most pages of an app need no further look at the disk.
-    if (!this.#hasLookedUp && this.#site.isPlainPage(this.#written)) return;
-    if (scriptableType.test(head.fields.first('content-type') ?? '') && this.#site.namesUpload(this.#written))
+    const [modified, length] = [head.fields.first('last-modified'), head.fields.first('content-length')];
+    // Most pages of an app need no further look at the disk. A file server sends the file's date.
+    if (!this.#hasLookedUp && !modified && this.#site.isPlainPage(this.#written)) return;
+    const isOf = ({ mtime, size }: Stats): boolean => modified === mtime.toUTCString() || length === String(size);
+    if (scriptableType.test(head.fields.first('content-type') ?? '') && this.#site.namesUpload(this.#written, isOf))
       head.fields = HeaderLines.ofList([...head.lines, 'Content-Security-Policy', 'sandbox']);
   }
 
@@ -145,7 +148,7 @@ export class FileRoute {
 
   /** `isOwn`: the file is that of the URL, and does not stand in for a missing one. */
   async #send(name: string, status: 200 | 404, isOwn = false): Promise<FinalResult | null> {
-    if (isOwn && this.#belongsToPool(name)) return null;
+    if (this.#belongsToPool(name)) return null;
     const request = this.#request;
     const { versions, immutable, hasNodes } = request.settings;
     const isPage = name.endsWith('.html');

@@ -76,7 +76,8 @@ async function check(name: FileName): Promise<FileVerdict> {
     if (start === null) return changed;
     if (isKey && !(start.length === stats.size && hasOnlyPublicKeys(start)))
       return { kind: 'withheld', why: 'its name suggests a key file', by };
-    const why = explainPrivateContent(start, typeOf(name.rest));
+    // A `.cjs` file is more often a server's configuration than a script for browsers.
+    const why = explainPrivateContent(start, /\.cjs$/i.test(name.rest) ? '' : typeOf(name.rest));
     if (why !== null) return { kind: 'withheld', why, by };
   }
   unlessPublic.move();

@@ -66,6 +66,12 @@ describe('a site of files alone', () => {
     expect(await site.show('/%61ssets/a.js')).toBe('200 script');
   });
 
+  test("serves no page of a pool's path in place of a missing file", async () => {
+    const folders = [{ prefix: '/docs', folder: site.at('public/docs') }];
+    await site.serve({ folders }, { spa: true, pools: [poolOf([], { paths: ['/docs'] })] });
+    for (const path of ['//docs/', '/%64ocs/route']) expect((await site.get(path, asPage)).status, path).toBe(404);
+  });
+
   test('lets browsers keep only the existing files below --immutable', async () => {
     await site.put({ 'public/assets-old/main.3f2a1b9c.js': '', 'public/404.html': '' });
     await site.serve({}, { immutable: ['/assets'], spa: true });
@@ -119,7 +125,9 @@ describe('beside an app', () => {
       { prefix: '/userFiles', folder: site.at('data') },
       { prefix: '', folder: site.at('public') },
     ];
-    site.put({ 'data/p.html': '', 'data/db.html': 'SQLite format 3\0', 'public/uploads/a/index.html': '' });
+    // The app's response has the size of p.html and a/index.html.
+    site.put({ 'data/p.html': '123', 'data/db.html': 'SQLite format 3\0', 'public/uploads/a/index.html': '123' });
+    site.put({ 'public/uploads/index.html': '', 'public/uploads/new.html': '<script>' });
     await site.serve({ folders, sandboxed: [site.at('data')] }, {}, (_, response) => {
       response.setHeader('Content-Type', 'text/html').end('app');
     });
@@ -138,7 +146,16 @@ describe('beside an app', () => {
       ],
     ])
       expect(await policyOf(path), path).toBe('sandbox');
-    for (const path of ['/userFiles/', '/userFiles/new', '/Uploads/a/edit', '/./about.html', '/uploads/%00', '/'])
+    for (const path of [
+      '/userFiles/',
+      '/userFiles/new',
+      '/Uploads/a/edit',
+      '/./about.html',
+      '/uploads/%00',
+      '/',
+      '/uploads/',
+      '/uploads/new',
+    ])
       expect([await site.show(path), await policyOf(path)], path).toEqual(['200 app', undefined]);
   });
 

@@ -46,7 +46,7 @@ const resolveEveryMs = 1_000;
 /** The clock of a file system ticks at least this often. Two writes within one tick leave the same times. */
 const tickMs = 20;
 const logRate = { most: 10, everyMs: 600_000 };
-const plainPage = /^(?:\/|(?:\/[a-z\d_-][a-z\d_.-]*)+)$/;
+const plainPage = /^(?:\/[a-z\d_-][a-z\d_.-]*)*\/?$/;
 const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
 const sandboxesPage =
   '--static has sandboxed a page as an upload, so its scripts do not run. If the page is your own, move it out of the folders that are named uploads, shared or writable';
@@ -82,18 +82,24 @@ export class StaticSite {
     return false;
   }
 
-  /** Whether the path has only one reading, names no folder, and is outside the known places of uploads. */
+  /** Whether the path needs no decoding, and is outside the known places of uploads. */
   isPlainPage(written: string): boolean {
-    if (!plainPage.test(written) || written.includes('/uploads')) return false;
-    return !this.#mounts.some((mount) => written.startsWith(mount.toLowerCase()));
+    const path = written.toLowerCase();
+    if (!plainPage.test(path) || path.includes('/uploads')) return false;
+    return !this.#mounts.some((mount) => path.startsWith(mount.toLowerCase()));
   }
 
-  /** Whether an app may take this path, as the client has written it, for a file that Limpet would sandbox. */
-  namesUpload(written: string): boolean {
-    return listLenientNames(written, this.#mounts).some((path) =>
+  /**
+   * Whether an app may take this path, as the client has written it, for a file that Limpet would sandbox. A path without the file's ending
+   * may just as well be a page of the app, so it counts only if the response `isOf` that file.
+   */
+  namesUpload(written: string, isOf: (file: Stats) => boolean): boolean {
+    const hasUpload = (path: string, isSent = (_: Stats): boolean => true): boolean =>
       Object.keys(this.#plans)
         .flatMap((versionSlot) => this.#listCandidates(path, Number(versionSlot)))
-        .some((candidate) => attempt(() => locate(candidate).isUpload, false)),
+        .some((one) => one.stats !== null && isSent(one.stats) && attempt(() => locate(one).isUpload, false));
+    return listLenientNames(written, this.#mounts).some(
+      (path) => hasUpload(path) || hasUpload(`${path}.html`, isOf) || hasUpload(`${path}/index.html`, isOf),
     );
   }
 

@@ -42,5 +42,5 @@ export function listLenientNames(written: string, prefixes: readonly string[]): 
     for (const prefix of prefixes)
       if (isBelowPrefix(`${path.toLowerCase()}/`, prefix.toLowerCase())) paths.add(prefix + path.slice(prefix.length));
   }
-  return [...paths].flatMap((path) => [path, `${path}.html`, `${path}/index.html`]);
+  return [...paths];
 }

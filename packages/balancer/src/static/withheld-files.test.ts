@@ -122,10 +122,26 @@ test('withholds copies of private files, archives of the site and logs', () => {
     ...['prod.env.local', 'dump.sql.tar.gz', 'dump.sql.7z', 'db.json.1', 'backup.tgz', 'site-backup-2027-01-08.zip'],
     ...['ecosystem.config.cjs', 'nohup.out', 'logs/access.log.2.gz'],
     ...['config/database.json', 'config/database.yml', 'users-database.json', 'blog/db.json', 'docs/database.yml'],
+    ...['lang/config/database.yml', 'docs/prod-database.json', 'blog/data/users-database.json'],
   ];
   expect(names.filter((name) => explainPrivateName(`/${name}`) === null)).toEqual([]);
   const open = ['backup.html', 'backup-tool-1.2.tar.gz', 'logo.old.png', 'how-old', 'v1.old/a.js', 'a.log.js'];
   expect(open.filter((name) => explainPrivateName(`/${name}`) !== null)).toEqual([]);
+});
+
+test('withholds a private key in a CommonJS file, in a diff, and in JSON with escapes', async () => {
+  const [begin, line] = [
+    '-----BEGIN EC PRIVATE KEY-----',
+    'MHcCAQEEIBkg4LVWM9nuwNSk3yByx+ZpYRTBnVJkJpKa+8nNgm1EoAoGCCqGSM49',
+  ];
+  const files = {
+    'config.cjs': `module.exports = { key: "${begin}\\n${line}" };`,
+    'fix.diff': `@@ -1,2 +0,0 @@\n-${begin}\n-${line}\n`,
+    'tls.json': `"-----END CERTIFICATE-----\\n${begin}\\n${line.replaceAll('+', '\\u002B')}"`,
+  };
+  for (const [name, content] of Object.entries(files)) site.put({ [`public/${name}`]: content });
+  await site.serve();
+  for (const name of Object.keys(files)) expect((await site.get(`/${name}`)).status, name).toBe(404);
 });
 
 test('serves the files that only resemble private ones', async () => {

@@ -29,7 +29,7 @@ const privateNames: readonly (readonly [RegExp, string])[] = [
 const databaseName = endingIn('json|ya?ml', '[/._-](?:db|database)\\.');
 /** A translation, or the data of an article whose title ends with that word. */
 const textAboutDatabases =
-  /\/(?:locales?|i18n|l10n|langs?|translations?)\/(?:.*\/)?database\.(?:json|ya?ml)$|\/(?:posts|blog|articles|docs|_next\/data)\/.*-database\.json$/i;
+  /\/(?:locales?|i18n|l10n|langs?|translations?)\/[a-z]{2}(?:[_-]\w+)?\/database\.(?:json|ya?ml)$|\/(?:posts|articles|_next\/data\/.*)\/[^/]*-database\.json$/i;
 
 /** `path` is the part below the folder, and begins with a slash. */
 export function explainPrivateName(path: string): string | null {
@@ -74,7 +74,7 @@ const sqliteStart = /^(?:SQLite format 3\0|7\x7f\cF[\x82\x83]|\xd9\xd5\cE\xf9 \x
 /** The line break may be escaped, as in the JSON of a service account. */
 const keyHeader = /-----BEGIN [A-Z\d ]*PRIVATE KEY(?: BLOCK)?-----(?:[\r\n]|\\[rn])/.source;
 /** Neither a URL nor a checksum. */
-const keyLine = /(?<=[\s"'>;#]|\\[rn])(?=.{0,39}[A-Z])(?:[A-Za-z\d+]|\\?\/){40}/.source;
+const keyLine = /(?<=[\s"'>;#-]|\\[rn])(?=.{0,39}[A-Z])(?:[A-Za-z\d+]|\\?\/|\\u002[BFbf]){40}/.source;
 /** A header counts if it begins the file or a value, or if a line of Base64 follows. Elsewhere a text only mentions it. */
 const privateKey = new RegExp(`(?:^|["'=])${keyHeader}|${keyHeader}[^]{0,500}?${keyLine}|^PuTTY-User-Key-File-`);
 

@@ -73,6 +73,11 @@ test('takes no folder for uploads by its name, unless an app or an upstream can 
   ]);
 });
 
+test('without an app, still sandboxes a served folder that is itself named uploads', async () => {
+  mkdirSync(join(folder, 'uploads'), { recursive: true });
+  expect((await plan([], { '--static': '/files=uploads' }))?.sandboxed).toContain(join(site, 'current/uploads'));
+});
+
 test("without an app, takes the project's root through its symlink, and withholds Limpet's own files", async () => {
   expect(await plan([], { '--static': '.', '--run-dir': 'run', '--env-file': 'public/vars.txt' })).toEqual({
     folders: [{ prefix: '', folder: join(site, 'current') }],

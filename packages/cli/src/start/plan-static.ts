@@ -35,7 +35,9 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
   const served = folders.map(({ prefix, folder }) => ({ prefix, folder: named(folder) }));
   const paths = served.map(({ folder }) => folder);
   const isAlone = app === null && planPools(settings).length === 0;
-  const mayBeUploads = isAlone ? [] : folders;
+  // Without an app, only the name of the served folder itself counts: another program may save visitors' files there.
+  const isUploads = (folder: string): boolean =>
+    isAlone ? /^uploads?$/i.test(basename(folder)) : uploadsPattern.test(relative(shell.folder, folder));
   return {
     folders: served.toSorted((one, other) => other.prefix.length - one.prefix.length),
     withheld: privatePaths
@@ -47,9 +49,7 @@ export function planStatic(request: StaticRequest, shell: Shell): StaticPlan | u
     sandboxed: [
       ...[...paths, app?.release?.link ?? []].flat().flatMap(findSharedFolder),
       // The balancer sees only the last name of a folder, and only after it has resolved the symlinks.
-      ...mayBeUploads.flatMap(({ folder }) =>
-        uploadsPattern.test(relative(shell.folder, folder)) ? named(folder) : [],
-      ),
+      ...folders.flatMap(({ folder }) => (isUploads(folder) ? named(folder) : [])),
       ...findWritablePaths(shell.environment.LIMPET_SERVICE_NAME, paths, app !== null),
     ],
   };
