@@ -30,6 +30,22 @@ const targetOf = (release: ReleaseLink | undefined): string | null =>
 /** Whether a link points to the program's release now. A push tests its release before it moves the link. */
 export const isLinked = ({ release }: AppProgram): boolean => targetOf(release) === release?.folder;
 
+/**
+ * While a push deploys a version, its link still leads to the old release. So paths through the link are moved to the version's own release
+ * in a command or a variable, unless both lead to the same shared file.
+ */
+export function inOwnRelease(
+  text: string,
+  { program, awaitsLink }: Pick<AppVersion, 'program' | 'awaitsLink'>,
+): string {
+  if (!awaitsLink || program?.release === undefined) return text;
+  const { link, folder } = program.release;
+  const realOf = (path: string): string => attempt(() => realpathSync(path), path);
+  return text.replace(new RegExp(`${RegExp.escape(link)}(/[\\w./@+-]*|(?![\\w.-]))`, 'g'), (path, rest: string) =>
+    realOf(path) === realOf(folder + rest) ? path : folder + rest,
+  );
+}
+
 /** Replaces the link at once, so that no start finds it missing. */
 export function moveLink({ link, folder }: ReleaseLink, warn: (why: string) => void): void {
   const draft = `${link}.new-by-limpet`;
@@ -54,7 +70,10 @@ export const commandOf = (app: AppOptions, { program }: Pick<AppVersion, 'progra
   (program ?? app).command;
 
 /** Throws if the version's file or folder is missing; the message names it. */
-export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' | 'folder'>): WorkerProgram {
+export function programOf(
+  app: AppOptions,
+  version: Pick<AppVersion, 'program' | 'folder' | 'awaitsLink'>,
+): WorkerProgram {
   const { program, folder = null } = version;
   const release = releaseOf(app, version);
   const own = (text: string): string => inFolder(text, release, folder);
@@ -71,7 +90,7 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
   return {
     file,
     cwd,
-    ...(command !== undefined && { command }),
+    ...(command !== undefined && { command: inOwnRelease(command, version) }),
     args: program?.args?.map(own) ?? base.args.map(shared),
     nodeArgs: [...base.nodeArgs.map(shared), ...(program?.nodeArgs ?? []).map(own)],
     preload: existsSync(preload) ? preload : ownFile(app.preload, app),
