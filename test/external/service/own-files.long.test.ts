@@ -213,7 +213,7 @@ describe('the data and the secrets of a service', () => {
   test('that 5.0.0 has closed survive an upgrade, a push, sed -i and a reboot', async () => {
     const log = appAt(host, '/srv/log', 8170);
     await log.create('/srv/5.0.0.tgz');
-    await log.run(`echo A=1 >.env.committed && echo "idle: 1h" >limpet.config.yaml && echo key >signing && chmod 600 signing
+    await log.run(`echo A=1 >.env.committed && echo "idle: 1h" >limpet.config.yaml && echo key >signing && chmod 640 signing
       echo signing >>.gitignore && git init -q && git add .env.committed && useradd writer && chown -R writer: .
       ${log.install} --writable uploads --writable shop.db\ngrep .env.committed /var/lib/log/closed.json`);
     expect([await log.put('/rows/a'), await log.get('/')]).toEqual(['saved', 'visit 1']);
@@ -263,6 +263,14 @@ describe('the data and the secrets of a service', () => {
       await notes.run('chmod 600 .env\nsystemctl daemon-reload\nsystemctl restart notes\nlimpet restart');
       expect(await notes.get('/secret')).toBe('changed');
       await notes.run('rm -r /etc/systemd/system/notes.service.d\nlimpet service uninstall');
+    });
+
+    test('fail an install that cannot let the app read it', async () => {
+      await notes.run('mv .env env && install -m 600 env .env');
+      expect(await notes.refusal(notes.install)).toMatch(
+        /cannot start until its user can read.*replace it with a copy/s,
+      );
+      await notes.run('mv env .env');
     });
 
     test('start no --as-is command after chmod 600', async () => {
@@ -321,6 +329,14 @@ describe('two sites on one server', () => {
     await wine.run(`limpet service uninstall\ncp -a /srv/wine /srv/till/wine\ncd /srv/till/wine\n${wine.install}`);
     expect([await wine.get('/secret'), await countReadable('wine')]).toEqual(['private', 3]);
     await host.run('limpet service uninstall --service wine');
+  });
+
+  test('lock out no user that a site gets later, and forget an uninstalled one', async () => {
+    await wine.run(`${wine.install}\nlimpet service install --user till`);
+    expect(await wine.get('/secret')).toBe('private');
+    await wine.run(`limpet service uninstall\nchown -R wine: /var/lib/wine\n${wine.install}`);
+    expect(await countReadable('wine')).toBe(0);
+    expect(await wine.run('limpet service uninstall >/dev/null\ngetfacl -c /srv/till')).not.toContain('wine');
   });
 
   test('are kept apart inside a checkout that tracks neither', async () => {

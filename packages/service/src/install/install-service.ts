@@ -24,7 +24,7 @@ import { type InstallContext, presentFolderOf, type Say } from './install-contex
 import { moveApp } from './move-app.ts';
 import { provideLimpet } from './provide-limpet.ts';
 import { warnOfBuild } from './push-hook.ts';
-import { assertCanChangeDomains, assertNameIsFree, findFormerUser } from './refusals.ts';
+import { assertCanChangeDomains, assertNameIsFree, assertNeedsNoEnv, findFormerUser } from './refusals.ts';
 import { SiteCertificate } from './site-certificate.ts';
 import { assertServes, forgetDeploy, type Served, startService } from './start-service.ts';
 import { endHttps } from './uninstall-service.ts';
@@ -82,6 +82,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   const own = new OwnFiles(plan, named, account, changes);
   const readsMore = own.openForReading(formerOwner);
   assertCanRun(plan, account);
+  if (own.closed.includes('.env')) assertNeedsNoEnv(plan);
   own.chooseShared();
   // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
   const isCheckedLater = own.needsStop && presentFolderOf(plan) !== plan.folder;

@@ -6,6 +6,7 @@ import { type Account, findAccount, runProgram, serviceError } from '../machine/
 import { findRestoredOwner } from '../permissions/restored-folder.ts';
 import { isLogin } from '../records/account.ts';
 import {
+  hasApp,
   type InstalledService,
   readServices,
   recordFileOf,
@@ -67,4 +68,11 @@ export function assertCanChangeDomains(plan: ServicePlan, installed: InstalledSe
     throw serviceError(
       `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it again`,
     );
+}
+
+/** For a `.env` that the service's user cannot read. The supervisor would start no process of the app, unless the unit loads that file. */
+export function assertNeedsNoEnv({ name, folder, start }: ServicePlan): void {
+  const loaded = runProgram(['systemctl', 'show', '--value', '-p', 'EnvironmentFiles', `${name}.service`]);
+  if (hasApp(start) && !loaded.includes(`${folder}/.env `))
+    throw serviceError(`the app cannot start until its user can read ${folder}/.env, or that file is moved away`);
 }

@@ -9,6 +9,7 @@ import { renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf } from '../https/domains.ts';
 import { readPresent } from '../machine/changes.ts';
 import { runProgram, tryProgram } from '../machine/machine.ts';
+import { forgetSiteUser } from '../permissions/sites-apart.ts';
 import { digestOf, type InstalledService, readServices, recordFileOf } from '../records/installed-services.ts';
 import { frontUnit, unitsFolder } from '../systemd/service-files.ts';
 import type { Say } from './install-context.ts';
@@ -25,6 +26,7 @@ export async function uninstallService(installed: InstalledService, say: Say): P
   endHttps(installed, say);
   rmSync(recordFileOf(name));
   passLauncherOn(installed);
+  forgetSiteUser(installed);
   const copy = copyFolderOf(name);
   if (!readServices().some((other) => isInside(other.command, copy))) rmSync(copy, { recursive: true, force: true });
   runProgram(['systemctl', 'daemon-reload']);

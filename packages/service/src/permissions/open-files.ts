@@ -85,7 +85,7 @@ export function openForReading(
   if (opened.length > 0) changes.say(`let the user ${account.name} read ${listed(outermost(opened))}`);
   if (withheld.size > 0)
     changes.say(
-      `warning: visitors do not get ${listed(outermost([...withheld]))}, which only the owner may read. To serve such a file, run chmod g+rX on it, and install again`,
+      `warning: visitors do not get ${listed(outermost([...withheld]))}, which only the owner may read. To serve such a file, run chmod -R g+rX on it, and install again`,
     );
   warnOfRefused(refused, account, changes);
   return { isChanged: opened.length > 0, closed: [...withheld, ...refused] };

@@ -24,7 +24,7 @@ import {
   walk,
   withSqliteParts,
 } from '../files/app-files.ts';
-import { type Changes, realOf, statOf } from '../machine/changes.ts';
+import { type Changes, modeOf, realOf, statOf } from '../machine/changes.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from '../machine/machine.ts';
 import {
   deleteOriginal,
@@ -186,17 +186,8 @@ export class OwnFiles {
     const [found, inReleases] = [search(folder, cloned), searched.map((release) => search(release, tracked))];
     const isClosed = (path: string): boolean => isPrivateFile(join(folder, path));
     const ignored = listIgnored(folder, this.#topOf(folder));
-    // Only the owner and the service can read a file that has the service's group.
-    const isForService = (path: string): boolean => {
-      const stat = statOf(join(folder, path));
-      return (
-        stat?.isFile() === true &&
-        (stat.mode & 0o4) === 0 &&
-        stat.gid === this.#account.gid &&
-        stat.uid !== this.#account.uid
-      );
-    };
-    const secrets = ignored.filter((path) => isClosed(path) || isForService(path));
+    // An install closes no ignored file but an env file, which is shared anyway.
+    const secrets = ignored.filter((path) => isClosedFile(join(folder, path)) && !this.#isBuilt(path));
     const envFiles = [found, ...inReleases]
       .flatMap((one) => one.envFiles)
       .filter((path) => !tracked.includes(path) || isClosed(path));
@@ -401,7 +392,8 @@ export class OwnFiles {
       if (statOf(own + movingEnding) === undefined) linkInAppFolder(own + movingEnding, home, changes);
     if (copy === 'moved') {
       if (statOf(own)?.uid !== account.uid) throw serviceError(this.#explainReadOnly(path));
-      if (isStaged()) this.#asUser(() => files.gather(one, 'moved'));
+      // A killed copy to another file system leaves the same file in both places, and the staged one has the journal.
+      if (isStaged() && !this.#asUser(() => isSameFile(own, staged))) this.#asUser(() => files.gather(one, 'moved'));
       this.#asUser(() => changes.makeFolder(dirname(staged), 0o700));
       for (const ending of [...sqliteEndings, '']) handOver(own + ending, staged + ending, account, changes);
     }
@@ -464,11 +456,10 @@ export const findNamedPaths = ({ shared = [], writable = [] }: Service): readonl
   ...writable.filter(isFileName),
 ];
 
+const isClosedFile = (path: string): boolean => statOf(path)?.isFile() === true && (modeOf(path) & 0o4) === 0;
+
 /** As after `chmod 600`, which marks a file as the server's own. An install takes no right from a file's group, so it needs no record. */
-function isPrivateFile(path: string): boolean {
-  const stat = statOf(path);
-  return stat?.isFile() === true && (stat.mode & 0o4) === 0 && ((readAcl(path).get('group:') ?? 0) & 0o4) === 0;
-}
+const isPrivateFile = (path: string): boolean => isClosedFile(path) && ((readAcl(path).get('group:') ?? 0) & 0o4) === 0;
 
 /** Says where the data and the secrets of a service are, and which of them would go with its user. */
 export function describeOwnFiles(service: Service): readonly string[] {

@@ -7,7 +7,7 @@ import { attempt, printable } from '@limpet/core';
 import { readAcl } from '../files/access.ts';
 import { askClone, isInside } from '../files/app-files.ts';
 import { type Acl, type AclUser, enter, rightsOf, withEntry, withoutEntry } from '../machine/acl.ts';
-import { type Changes, realOf, statOf } from '../machine/changes.ts';
+import { Changes, realOf, statOf } from '../machine/changes.ts';
 import { serviceError, tryProgram } from '../machine/machine.ts';
 import { editAcls, resolveSafely } from '../machine/root-changes.ts';
 import { readServices, recordsFolder, type Service, stateFolderOf, userOf } from '../records/installed-services.ts';
@@ -83,9 +83,10 @@ export function keepSitesApart(plan: Service, changes: Changes): void {
     if (folder === null) continue;
     const top = findTopFolder(folder);
     const { outside, inside } = sortNeighbours(site, top, services);
-    const denied = inside.filter(({ uid }) => readAcl(top).get(`user:${uid}`) === 0);
-    if (outside.length + denied.length === 0) continue;
     const own = findUsers([userOf(site)]).filter(({ uid }) => uid !== 0);
+    // The site's user may have had another site, or has the number of a deleted user.
+    const denied = [...inside, ...own].filter(({ uid }) => readAcl(top).get(`user:${uid}`) === 0);
+    if (outside.length + denied.length === 0) continue;
     const edit = (acl: Acl): Acl => {
       const open = denied.reduce(withoutEntry, acl);
       const withOwn = own.reduce(
@@ -109,6 +110,17 @@ export function keepSitesApart(plan: Service, changes: Changes): void {
       );
     }
     if (before.length > 0) changes.say(printable(`closed ${top} to other sites (${before.join(', ')})`));
+  }
+}
+
+/** Call it when the service's record is gone. The next user of the machine may get the number of this one. */
+export function forgetSiteUser(gone: Service): void {
+  const services = readServices();
+  if (gone.user !== undefined) return;
+  for (const user of findUsers([gone.name])) {
+    const tops = services.flatMap(({ folder }) => resolveSafely(folder) ?? []).map(findTopFolder);
+    const closed = tops.filter((top) => readAcl(top).get(`user:${user.uid}`) === 0);
+    editAcls(closed, (acl) => withoutEntry(acl, user), new Changes(), { grantsNothing: true });
   }
 }
 
