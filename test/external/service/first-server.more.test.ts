@@ -103,6 +103,13 @@ test('adds a second site, and serves both sites with their sessions after a rebo
     ].join('\n'),
   );
   expect(await visitBoth()).toEqual(['visit 6', 'wiki 1']);
+  const readersOf = (file: string): Promise<string> =>
+    host.run(`for user in shop wiki nobody; do ! runuser -u $user -- test -r ${file} || echo $user; done | xargs`);
+  expect(await Promise.all(['/srv/shop/app.mjs', '/srv/wiki/app.mjs', '/srv/wiki/.env'].map(readersOf))).toEqual([
+    'shop nobody',
+    'wiki nobody',
+    'wiki',
+  ]);
 
   await host.reboot();
   expect(await visitBoth()).toEqual(['visit 7', 'wiki 2']);
