@@ -72,11 +72,12 @@ export function openForReading(
     }
     const opened = withEntry(acl, stat, account, neededFor(path));
     if (rightsOf(opened, stat, account) === rightsOf(acl, stat, account)) readable.add(path);
-    // After a restore, that number may be anybody's group.
-    return former?.hasOwnGroup && stat.gid === former.gid && stat.uid !== former.uid
-      ? new Map(opened).set('group:', 0)
-      : opened;
+    return opened;
   };
+  // An earlier install may have given a file the former user's group. After a restore, that number may be anybody's group.
+  const regroup = ({ uid, gid }: Stats) =>
+    gid === former?.gid && uid !== former.uid ? { gid: account.hasOwnGroup ? account.gid : 0 } : null;
+  if (former?.hasOwnGroup) for (const path of paths) setAccess(path, regroup, changes);
   const changed = new Set(editAcls(paths, edit, changes));
   const isDone = (path: string): boolean => changed.has(path) || readable.has(path) || withheld.has(path);
   for (const path of paths) if (!isDone(path) && giveToGroup(path, account, changes)) changed.add(path);

@@ -110,7 +110,7 @@ export class SharedFiles {
   /** A free place for a copy from `place` that the app does not use. After a kill it is the same, so a database stays with its journal. */
   #asideOf(place: string, path: string): string {
     const { state, folder } = this.#places;
-    const name = place === folder ? 'app' : (relative(state, place).split('/')[1] ?? place);
+    const name = place === folder ? 'app' : place === 'shared' ? place : relative(state, place).split('/')[1];
     for (let number = Math.floor(statOf(movingFolderOf(state))?.birthtimeMs ?? 0); ; number++) {
       const aside = join(state, 'left', `${name}-${number}`, path);
       if (statOf(aside) === undefined) return aside;
