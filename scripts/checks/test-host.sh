@@ -53,7 +53,7 @@ image() {
     apt-get install -y --no-install-recommends systemd-sysv dbus libpam-systemd procps iproute2 curl ca-certificates openssh-server sudo libatomic1
     apt-get clean
     echo "APT::Install-Recommends false; Acquire::Retries 0;" >/etc/apt/apt.conf.d/tests
-    for name in acl caddy cron git git-lfs gunicorn haproxy hugo nginx certbot pebble php-cli prometheus python3-django python3-whitenoise sqlite3 strace; do
+    for name in acl caddy cron git git-lfs gunicorn haproxy hugo nginx certbot pebble php-cli postgresql prometheus python3-django python3-whitenoise restic sqlite3 strace; do
       apt-get install -y --download-only $name
     done'
   rm "$root/usr/sbin/policy-rc.d"
