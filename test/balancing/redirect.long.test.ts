@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
-import { eventOf, killSupervisor, startAgain } from '../support/takeover.ts';
+import { eventOf, killSupervisor, startAgain } from '../support/reattachment.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url));

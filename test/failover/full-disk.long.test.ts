@@ -7,7 +7,7 @@ import { runLimpet } from '../support/command.ts';
 import { eventOf, savedFiles } from '../support/full-stop.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { isRunning } from '../support/processes.ts';
-import { checkAll, killSupervisor, startAgain } from '../support/takeover.ts';
+import { checkAll, killSupervisor, startAgain } from '../support/reattachment.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** A cluster whose run directory is a disk of its own, of 4 MB: a mount that only its processes see. */

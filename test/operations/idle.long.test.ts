@@ -12,8 +12,8 @@ import {
   temporaryFolder,
 } from '../support/cluster.ts';
 import { useRealTimes } from '../support/failure-times.ts';
+import { killSupervisor, startAgain } from '../support/reattachment.ts';
 import { fetchAdmin } from '../support/status.ts';
-import { killSupervisor, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 useRealTimes();

@@ -6,7 +6,7 @@ import { Client, keptConnections } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { isRunning } from '../../support/processes.ts';
-import { killSupervisor, startAgain } from '../../support/takeover.ts';
+import { killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const servers: Server[] = [];

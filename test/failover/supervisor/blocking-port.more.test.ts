@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { platform } from '@limpet/system';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
-import { eventOf, killSupervisor, startAgain } from '../../support/takeover.ts';
+import { eventOf, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/${name}`, import.meta.url));

@@ -6,7 +6,7 @@ import { Client } from '../../support/client.ts';
 import { counterApp, type SpawnedCluster, startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { createUsers, startLoad } from '../../support/load/load.ts';
-import { killSupervisor, startAgain } from '../../support/takeover.ts';
+import { killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 /** An argument for node: limpet takes itself for version 4.0.0-1 with contract 0, and otherwise for 4.0.0-0. */

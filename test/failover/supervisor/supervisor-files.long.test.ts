@@ -9,7 +9,7 @@ import { runLimpet } from '../../support/command.ts';
 import { useRealTimes } from '../../support/failure-times.ts';
 import { createUsers } from '../../support/load/load.ts';
 import { isRunning, killAll } from '../../support/processes.ts';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/takeover.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 /** A start that does not come to be, and what it says. */

@@ -10,7 +10,7 @@ import { runLimpet } from '../../support/command.ts';
 import { useRealTimes } from '../../support/failure-times.ts';
 import { createUsers, readOnce } from '../../support/load/load.ts';
 import { isRunning, killAll } from '../../support/processes.ts';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/takeover.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 useRealTimes();

@@ -6,7 +6,7 @@ import { type SpawnedCluster, startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { createUsers, startLoad } from '../../support/load/load.ts';
 import { operate } from '../../support/operate.ts';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/takeover.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../../support/reattachment.ts';
 import { hangMs, statusEveryMs, waitUntil } from '../../support/wait-until.ts';
 
 const modesOf = async (cluster: SpawnedCluster) =>

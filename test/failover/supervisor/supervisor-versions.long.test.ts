@@ -5,7 +5,7 @@ import { counterApp, startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { createUsers } from '../../support/load/load.ts';
 import { operate } from '../../support/operate.ts';
-import { eventOf, killSupervisor, startAgain } from '../../support/takeover.ts';
+import { eventOf, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { countOf, versionsSeen } from '../../support/versions.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 

@@ -3,7 +3,7 @@ import { endClusters, type SpawnedCluster, startClusterForFile } from '../../sup
 import { runLimpet } from '../../support/command.ts';
 import { createUsers, startLoad } from '../../support/load/load.ts';
 import { isRunning } from '../../support/processes.ts';
-import { killSupervisor, startAgain } from '../../support/takeover.ts';
+import { killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const pidsOf = async (cluster: SpawnedCluster) => {

@@ -18,7 +18,7 @@ import { runLimpet } from '../../support/command.ts';
 import { createUsers, startLoad } from '../../support/load/load.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
-import { checkAll, killSupervisor, startAgain } from '../../support/takeover.ts';
+import { checkAll, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { statusEveryMs, waitUntil } from '../../support/wait-until.ts';
 
 /* The supervisor's half of `limpet upgrade`. These tests start the next supervisor in place of systemd; test/external/service has the whole command. */

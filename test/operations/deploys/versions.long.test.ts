@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { counterApp, startCluster } from '../../support/cluster.ts';
 import { createUsers, startLoad, type User } from '../../support/load/load.ts';
 import { operate } from '../../support/operate.ts';
-import { killSupervisor, startAgain } from '../../support/takeover.ts';
+import { killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { allAtHome, countOf, versionsSeen } from '../../support/versions.ts';
 
 const harmless = { failedReads: 0, lost: 0, doubled: 0 };

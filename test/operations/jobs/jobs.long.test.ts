@@ -6,8 +6,8 @@ import type { SpawnedCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning, killAll } from '../../support/processes.ts';
+import { killSupervisor } from '../../support/reattachment.ts';
 import { fetchAdmin } from '../../support/status.ts';
-import { killSupervisor } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
 

@@ -3,8 +3,8 @@ import { fetchOnce } from '../../support/client.ts';
 import { OpenApiCoverage } from '../../support/openapi.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning } from '../../support/processes.ts';
+import { killSupervisor } from '../../support/reattachment.ts';
 import { fetchAdmin } from '../../support/status.ts';
-import { killSupervisor } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
 

@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { OpenApiCoverage } from '../../support/openapi.ts';
+import { eventOf, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { fetchAdmin } from '../../support/status.ts';
-import { eventOf, killSupervisor, startAgain } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/tls/${name}`, import.meta.url));

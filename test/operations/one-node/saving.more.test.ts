@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client, fetchOnce } from '../../support/client.ts';
 import { killEveryProcess, movedTo, savedFiles } from '../../support/full-stop.ts';
+import { killSupervisor } from '../../support/reattachment.ts';
 import { logsInSharedMemory } from '../../support/shared-memory.ts';
-import { killSupervisor } from '../../support/takeover.ts';
 import { spanOf, waitUntil } from '../../support/wait-until.ts';
 import { command, folderWith, startByDefault } from './app-folder.ts';
 

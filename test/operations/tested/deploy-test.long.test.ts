@@ -9,7 +9,7 @@ import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { operate } from '../../support/operate.ts';
 import { isRunning, killAll } from '../../support/processes.ts';
-import { killSupervisor, pidsOf, startAgain } from '../../support/takeover.ts';
+import { killSupervisor, pidsOf, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { beginTest, limpet, startUsers, tlsFlags, writeShop } from './shop.ts';
 

@@ -6,7 +6,7 @@ import { forTest, urlOf } from '../../sessions/stores/servers.ts';
 import { fetchOnce } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { operate } from '../../support/operate.ts';
-import { startAgain } from '../../support/takeover.ts';
+import { startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { beginTest, limpet, startUsers, writeShop } from './shop.ts';
 

@@ -6,8 +6,8 @@ import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { eventOf, killEveryProcess, movedTo, savedFiles, savedSegment, usersAt } from '../../support/full-stop.ts';
 import { createUsers } from '../../support/load/load.ts';
+import { checkAll, killSupervisor } from '../../support/reattachment.ts';
 import { logsInSharedMemory } from '../../support/shared-memory.ts';
-import { checkAll, killSupervisor } from '../../support/takeover.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 /** The supervisor kills itself before or after a file gets a name. `isStop`: during a stop, else during the start. */

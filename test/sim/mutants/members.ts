@@ -84,7 +84,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor keeps dead members',
     rule: 'supervisor',
-    file: 'packages/supervisor/dist/rules/takeover.js',
+    file: 'packages/supervisor/dist/rules/reattachment.js',
     find: 'inherited: this.#newest, dead: this.#deadMembers() }',
     replace: 'inherited: this.#newest, dead: [] }',
     why: 'Their users are never served again.',
@@ -92,7 +92,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor takes no term of its own',
     rule: 'supervisor',
-    file: 'packages/supervisor/dist/rules/takeover.js',
+    file: 'packages/supervisor/dist/rules/reattachment.js',
     find: 'const term = Math.max(this.#term, (this.#newest?.term ?? 0) + 1);',
     replace: 'const term = this.#newest?.term ?? this.#term;',
     why: 'Two views could have the same number.',
@@ -100,7 +100,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor kills silent members',
     rule: 'supervisor',
-    file: 'packages/supervisor/dist/rules/takeover.js',
+    file: 'packages/supervisor/dist/rules/reattachment.js',
     find: 'return !hasOneWorker && !this.#isMember(left);',
     replace: 'return true;',
     why: 'They may only be busy, or be the last ones.',
@@ -108,7 +108,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor trusts its disk alone',
     rule: 'supervisor',
-    file: 'packages/supervisor/dist/rules/takeover.js',
+    file: 'packages/supervisor/dist/rules/reattachment.js',
     find: 'if (event.view === null || !isNewer(event.view, this.#newest))',
     replace: 'if (event.view !== undefined)',
     why: 'A view that was published with a full disk is forgotten.',

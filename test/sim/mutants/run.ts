@@ -25,7 +25,7 @@ export type Trial =
 
 /** Plays the seeds in a process of their own, in order, until one fails. Null: the product as it is. */
 export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks: number): Promise<Trial> {
-  const script = fileURLToPath(new URL('./trial.js', import.meta.url));
+  const script = fileURLToPath(new URL('./play-seeds.js', import.meta.url));
   const child = spawn(
     process.execPath,
     [

@@ -59,7 +59,7 @@ export class OperationsSupervisor {
     });
   }
 
-  /** As in cluster/takeover/takeover.ts. */
+  /** As in cluster/reattachment/reattachment.ts. */
   #takeOver(): void {
     const world = this.#world;
     const { view } = world.disk;

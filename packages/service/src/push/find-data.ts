@@ -27,7 +27,7 @@ import {
   readRecord,
 } from '../releases/release-record.ts';
 import { isSameFile } from '../releases/shared-files.ts';
-import { isSuperseded } from './handover.ts';
+import { isSuperseded } from './cutover.ts';
 import type { GitRepository } from './repository.ts';
 
 /* Finds what the app has created or changed in a release, and the next release would lack or reset. */

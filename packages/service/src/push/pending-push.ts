@@ -12,9 +12,9 @@ import {
   pruneRelease,
   readRecord,
 } from '../releases/release-record.ts';
+import { Handover } from './cutover.ts';
 import { DataCheck, formatNames, type ReleaseChange } from './data-check.ts';
 import { groupFiles } from './find-data.ts';
-import { Handover } from './handover.ts';
 import { hasMigrated, staysMigrated } from './migration.ts';
 import { SharedLinks, withdrawAdded } from './shared-links.ts';
 import type { ClusterStatus } from './site.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFile
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Handover } from './handover.ts';
+import { Handover } from './cutover.ts';
 import { GitRepository } from './repository.ts';
 import { SharedLinks } from './shared-links.ts';
 

@@ -22,7 +22,7 @@ import {
   siteOf,
 } from '../releases/release-record.ts';
 import { holdsCode, isSameFile, readSharedList, sharedListOf } from '../releases/shared-files.ts';
-import type { Handover } from './handover.ts';
+import type { Handover } from './cutover.ts';
 import type { GitRepository } from './repository.ts';
 
 /** Until its end, a push keeps the pushed files that it has `added` to `shared`, and its `updates` of an earlier push's files there. */

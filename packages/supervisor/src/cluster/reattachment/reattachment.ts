@@ -2,7 +2,7 @@ import { hasMember, LimpetError, messageOf, parseNodeId, type View } from '@limp
 import type { ControlMessage, ControlPeer, Hello } from '../../base/control-server.ts';
 import { defer } from '../../base/waiting.ts';
 import { RunningChild, stopProcesses } from '../../processes/running-child.ts';
-import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/takeover.ts';
+import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/reattachment.ts';
 import type { OrphanedCluster } from '../../run-directory/find-orphans.ts';
 import { isRole, type ProcessEntry } from '../../run-directory/process-table.ts';
 import { readCurrent, writeCurrent } from '../../session-log/log-folder.ts';

@@ -1,6 +1,6 @@
 import { nodeIdAt, type View } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { greetMs, type OrphanProcess, proofMs, type TakeoverEffect, TakeoverMachine } from './takeover.ts';
+import { greetMs, type OrphanProcess, proofMs, type TakeoverEffect, TakeoverMachine } from './reattachment.ts';
 
 const viewOf = (number: number, more: Partial<View> = {}): View => {
   const ring = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
