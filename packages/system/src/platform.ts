@@ -6,7 +6,7 @@ const isLinux = process.platform === 'linux';
 export const platform = {
   /**
    * /proc describes every process. Without it, `ps` tells start times, and the death of a process that is no child cannot be proven, so
-   * there is no takeover. The readers of /proc find nothing: no children of a worker, no debugger, and no limit of open files.
+   * there is no reattachment. The readers of /proc find nothing: no children of a worker, no debugger, and no limit of open files.
    */
   hasProc: existsSync('/proc/self/stat'),
   /** The system has /dev/shm, so its absence deserves a warning. */

@@ -112,7 +112,7 @@ describe('the successor of a killed supervisor', () => {
   });
 });
 
-describe('a takeover', () => {
+describe('a reattachment', () => {
   test('replaces a stopped worker without delaying the others, and loses nothing', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 40);
@@ -152,7 +152,7 @@ describe('a takeover', () => {
     // A single one would be killed after 3 s, as at any other time.
     for (const pid of pids.slice(2)) process.kill(pid, 'SIGSTOP');
     const second = await startAgain(first, { waitReady: false });
-    await waitUntil(() => eventOf(second, 'adopted'), { what: 'the takeover' });
+    await waitUntil(() => eventOf(second, 'adopted'), { what: 'the reattachment' });
     for (const pid of pids.slice(2)) process.kill(pid, 'SIGCONT');
     const after = await second.settled();
     expect(after.nodes.map(({ incarnation }) => incarnation)).toEqual([1, 2, 1, 1]);
@@ -239,7 +239,7 @@ describe('without a supervisor', () => {
     await expect(fetch(first.url)).rejects.toMatchObject({ cause: { code: 'ECONNREFUSED' } });
   });
 
-  test('a stop ends all processes and the port holder, also after two takeovers', async () => {
+  test('a stop ends all processes and the port holder, also after two reattachments', async () => {
     const first = await startCluster({ nodes: 2 });
     const users = await createUsers(first.url, 10);
     await killSupervisor(first);

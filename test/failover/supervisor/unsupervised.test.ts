@@ -43,8 +43,8 @@ describe('a cluster', () => {
     const { stderr } = await command('status');
     expect(stderr).toMatch(/LIMPET_UNSUPERVISED/);
     expect(stderr).toMatch(/n1 \d+/);
-    const promisesTakeover = stderr.includes(`limpet start\` of version ${release.version} takes them over`);
-    expect(promisesTakeover).toBe(process.platform === 'linux');
+    const promisesReattachment = stderr.includes(`limpet start\` of version ${release.version} takes them over`);
+    expect(promisesReattachment).toBe(process.platform === 'linux');
     const left = await command('status', '--json');
     expect(left.code).toBe(1);
     const nodes = ['n1', 'n2'].map((id) => expect.objectContaining({ id, health: 'alive', incarnation: 1 }));

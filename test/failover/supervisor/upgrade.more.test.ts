@@ -31,7 +31,7 @@ const pidsIn = ({ nodes, balancers }: Status): readonly number[] =>
 async function beginUpgrade(former: SpawnedCluster, options: SpawnedClusterOptions): Promise<SpawnedCluster> {
   await killSupervisor(former);
   const next = await startAgain(former, { ...options, waitReady: false });
-  await waitUntil(() => next.url !== '', { what: 'the takeover' });
+  await waitUntil(() => next.url !== '', { what: 'the reattachment' });
   await askCluster(next.runDir, 'upgrade', null);
   return next;
 }

@@ -16,7 +16,7 @@ beforeEach(async () => {
 });
 afterAll(() => rig.close());
 
-const handedOver = (): number | undefined => rig.cluster.balancer?.lanes?.handedOver;
+const switched = (): number | undefined => rig.cluster.balancer?.lanes?.switched;
 const bodies = (client: Awaited<ReturnType<Rig['ask']>>): readonly string[] =>
   client.responses.finals.map(({ body }) => body);
 
@@ -31,7 +31,7 @@ test('serves plain requests in the fast lane and in order, one by one or a hundr
     'POST /second',
     ...Array.from({ length: 100 }, (_, at) => `GET /${at}`),
   ]);
-  expect(handedOver()).toBe(0);
+  expect(switched()).toBe(0);
   // One is used while the other rests from its last answer.
   expect(rig.upstream.connections.length).toBeLessThanOrEqual(2);
 });
@@ -42,10 +42,10 @@ test('moves to the careful lane at a chunked request among pipelined ones, and k
   await client.finals(3);
   expect(bodies(client)).toEqual(['GET /before', 'POST /chunked', 'GET /after']);
   expect(rig.upstream.requests.map(({ body }) => body)).toEqual(['', 'ab', '']);
-  expect(handedOver()).toBe(1);
+  expect(switched()).toBe(1);
   client.send(request('/later'));
   await client.finals(4);
-  expect(handedOver()).toBe(1);
+  expect(switched()).toBe(1);
 });
 
 test('serves a head that arrives in two pieces, and leaves a slow one to the careful lane', async () => {
@@ -54,11 +54,11 @@ test('serves a head that arrives in two pieces, and leaves a slow one to the car
   quick.methods.push('POST');
   await quick.sendPieces([text.slice(0, 30), text.slice(30)]);
   expect((await quick.finals(1))[0]?.status).toBe(200);
-  expect(handedOver()).toBe(0);
+  expect(switched()).toBe(0);
   const slow = rig.client();
   slow.methods.push('POST');
   slow.send(text.slice(0, -1));
-  await until(() => handedOver() === 1);
+  await until(() => switched() === 1);
   slow.send(text.slice(-1));
   expect((await slow.finals(1))[0]?.body).toBe('POST /halved');
 });
@@ -156,7 +156,7 @@ test('reads nothing in the fast lane if the careful lane is configured', async (
   await rig.close();
   rig = await Rig.start({ welcome: { lane: 'careful' } });
   await rig.ask(request('/first'));
-  expect(rig.cluster.balancer?.lanes).toEqual({ connections: 0, handedOver: 0 });
+  expect(rig.cluster.balancer?.lanes).toEqual({ connections: 0, switched: 0 });
 });
 
 test("finds each user's own session in heads of equal length on one connection, and none for a forged id", async () => {
@@ -168,7 +168,7 @@ test("finds each user's own session in heads of equal length on one connection, 
   await client.finals(8);
   const sessions = rig.upstream.requests.map(({ fields }) => valuesOf(fields, 'limpet-session').join());
   expect(sessions).toEqual([one, one, other, one, '', '', one, '']);
-  expect([one === other, new Set(rig.upstream.requests.map(idOf)).size, handedOver()]).toEqual([false, 8, 0]);
+  expect([one === other, new Set(rig.upstream.requests.map(idOf)).size, switched()]).toEqual([false, 8, 0]);
 });
 
 test('responds to thousands of pipelined requests that each end at once', async () => {

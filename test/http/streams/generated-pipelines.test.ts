@@ -178,6 +178,6 @@ describe.each(['fast', 'careful'] as const)('the %s lane', (lane) => {
     };
     await Promise.all(Array.from({ length: clientsAtOnce }, runClient));
     expect(faults).toEqual([]);
-    if (lane === 'fast') expect(cluster.balancer?.lanes?.handedOver).toBeGreaterThan(0);
+    if (lane === 'fast') expect(cluster.balancer?.lanes?.switched).toBeGreaterThan(0);
   });
 });

@@ -50,7 +50,7 @@ describe('the node of a command', () => {
     expect([(await cut).status, notes().slice(-3)]).toEqual([502, ['SIGTERM', 'saved', 'started']]);
   });
 
-  test('serves on through the takeover of a new supervisor, which then ends all of it', async () => {
+  test('serves on through the reattachment of a new supervisor, which then ends all of it', async () => {
     const { cluster, see, living, notes } = await startAsIs('node server.cjs');
     const { pid } = await see();
     cluster.supervisor.kill('SIGKILL');

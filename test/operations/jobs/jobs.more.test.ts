@@ -8,7 +8,7 @@ import { fetchAdmin } from '../../support/status.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { expectJob, JobSite, replaced, workerLine } from './job-site.ts';
 
-test('a worker and a scheduled job run once through a death, a takeover, a deploy and a stop, and the owner sees them', async () => {
+test('a worker and a scheduled job run once through a death, a reattachment, a deploy and a stop, and the owner sees them', async () => {
   const site = new JobSite();
   site.list(workerLine, '0 0 29 2 * node job.cjs report 3');
   const flags = ['--server-names', '127.0.0.1'];

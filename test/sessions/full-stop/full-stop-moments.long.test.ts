@@ -46,7 +46,7 @@ test('keeps every write when all processes are killed at three moments of a star
   expect([savedFiles(last), logsInSharedMemory(folder).length]).toEqual([[], 1]);
 });
 
-test('finds a --session-log among other files, in a takeover that names another folder and in a start after the orphans have ended', async () => {
+test('finds a --session-log among other files, in a reattachment that names another folder and in a start after the orphans have ended', async () => {
   const place = temporaryFolder();
   chmodSync(place, 0o755);
   writeFileSync(join(place, 'notes.txt'), 'not ours');
@@ -148,7 +148,7 @@ test('fails a start that cannot write its first view, and keeps the sessions for
   expect((await movedTo(after, client).get('/api/me')).json().name).toBe('Eve');
 });
 
-test('keeps the sessions over a kill of the supervisor, a takeover and a full stop', async () => {
+test('keeps the sessions over a kill of the supervisor, a reattachment and a full stop', async () => {
   const first = await startCluster({ nodes: 2 });
   const client = new Client(first.url);
   await client.post('/login', 'Nia');

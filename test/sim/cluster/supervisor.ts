@@ -18,7 +18,7 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { type OrphanProcess, type TakeoverEffect, TakeoverMachine } from '@limpet/supervisor';
+import { type OrphanProcess, type ReattachmentEffect, ReattachmentMachine } from '@limpet/supervisor';
 import type { LinkAcceptor } from '../machine/link.ts';
 import type { Process } from '../machine/process.ts';
 import { Thread } from '../machine/scheduler.ts';
@@ -46,19 +46,19 @@ interface SimPeer {
 
 const membershipTickMs = 250;
 
-/** One life of the supervisor: feeds the membership, health and takeover machines and performs what they say. */
+/** One life of the supervisor: feeds the membership, health and reattachment machines and performs what they say. */
 export class Supervisor {
   readonly world: World;
   readonly process: Process;
   readonly thread: Thread;
   readonly term: number;
   membership: Membership | null = null;
-  takeover: TakeoverMachine | null = null;
+  reattachment: ReattachmentMachine | null = null;
   readonly #health = new HealthMachine({ hangKillMs: 4_000 });
   readonly #lives = new Map<string, SupervisedProcess>();
   readonly #peers = new Set<SimPeer>();
   readonly #views: ViewLog;
-  /** Deaths proven while the takeover is not over. */
+  /** Deaths proven while the reattachment is not over. */
   readonly #early: Death[] = [];
   readonly #queue: MembershipEffect[] = [];
   #isPerforming = false;
@@ -81,8 +81,11 @@ export class Supervisor {
       this.#begin();
     } else {
       for (const left of processes) this.#noteLeft(left);
-      this.takeover = new TakeoverMachine({ term: this.term, newest: disk.newest, processes }, world.scheduler.nowMs);
-      this.#stepTakeover({ kind: 'tick' });
+      this.reattachment = new ReattachmentMachine(
+        { term: this.term, newest: disk.newest, processes },
+        world.scheduler.nowMs,
+      );
+      this.#stepReattachment({ kind: 'tick' });
     }
     world.scheduler.every(membershipTickMs, this.thread, () => this.membershipStep({ kind: 'tick' }));
     this.#tickedAt = world.scheduler.nowMs;
@@ -90,7 +93,7 @@ export class Supervisor {
       const { nowMs } = world.scheduler;
       const lagMs = nowMs - this.#tickedAt - beatMs;
       this.#tickedAt = nowMs;
-      this.#stepTakeover({ kind: 'tick' });
+      this.#stepReattachment({ kind: 'tick' });
       for (const { node, incarnation } of this.#health.silent(nowMs)) {
         const isStopped = world.workers.get(formatAddress({ id: node, incarnation }))?.process.isStopped === true;
         this.healthStep({ kind: 'observed', node, incarnation, isStopped, inspected: false });
@@ -133,7 +136,7 @@ export class Supervisor {
     if (this.settled !== null) send({ kind: 'settled', ...this.settled });
     if (role === 'balancer') this.#tellSuspects(peer);
     if (this.#lifeOf(name, incarnation)?.stopped) send({ kind: 'stop', graceMs: 5_000 });
-    this.#stepTakeover({ kind: 'greeted', name, incarnation, view: hello.seen });
+    this.#stepReattachment({ kind: 'greeted', name, incarnation, view: hello.seen });
     return peer;
   }
 
@@ -226,9 +229,9 @@ export class Supervisor {
     if (life === undefined || end === null) return;
     this.#lives.delete(address);
     const death: Death = { node, incarnation, ...end };
-    if (this.takeover !== null) {
+    if (this.reattachment !== null) {
       this.#early.push(death);
-      this.#stepTakeover({ kind: 'died', name: node, incarnation });
+      this.#stepReattachment({ kind: 'died', name: node, incarnation });
       return;
     }
     const ended = life.stopped ? ({ kind: 'left', node, incarnation } as const) : ({ kind: 'died', death } as const);
@@ -236,15 +239,15 @@ export class Supervisor {
     this.membershipStep(ended);
   }
 
-  // ——— Takeover ———
+  // ——— Reattachment ———
 
-  #stepTakeover(event: Parameters<TakeoverMachine['step']>[0]): void {
-    const { takeover } = this;
-    if (takeover === null) return;
-    for (const effect of takeover.step(event, this.world.scheduler.nowMs)) this.#performTakeover(effect);
+  #stepReattachment(event: Parameters<ReattachmentMachine['step']>[0]): void {
+    const { reattachment } = this;
+    if (reattachment === null) return;
+    for (const effect of reattachment.step(event, this.world.scheduler.nowMs)) this.#performReattachment(effect);
   }
 
-  #performTakeover(effect: TakeoverEffect): void {
+  #performReattachment(effect: ReattachmentEffect): void {
     switch (effect.kind) {
       case 'learned': {
         const { view } = effect;
@@ -253,10 +256,10 @@ export class Supervisor {
         return;
       }
       case 'kill':
-        this.world.killByDecision(`${effect.name}.${effect.incarnation}`, 'silent at a takeover');
+        this.world.killByDecision(`${effect.name}.${effect.incarnation}`, 'silent at a reattachment');
         return;
       case 'begin': {
-        this.takeover = null;
+        this.reattachment = null;
         const { term, inherited, dead } = effect;
         const { settings, wanted } = this.world;
         const ahead = [...this.#peers].find(
@@ -277,7 +280,7 @@ export class Supervisor {
             },
         );
         for (const peer of this.#peers) this.#catchUp(peer);
-        // Whoever is silent from the start is silent all the same: supervisor/apply-takeover.ts.
+        // Whoever is silent from the start is silent all the same: cluster/reattachment/reattachment.ts.
         for (const { node, incarnation } of this.#lives.values()) {
           const isMember = inherited !== null && hasMember(inherited, node, incarnation);
           if (isMember) this.healthStep({ kind: 'ready', node, incarnation });

@@ -291,7 +291,7 @@ export class World {
     });
   }
 
-  /** After a takeover: what died before it, and so is none of those that were left, is started again. */
+  /** After a reattachment: what died before it, and so is none of those that were left, is started again. */
   startMissing(supervisor: Supervisor): void {
     for (const address of this.#unproven) if (!supervisor.knows(address)) this.#unproven.delete(address);
     for (const node of this.wanted) if (this.isWanted(node)) this.#restart(node);

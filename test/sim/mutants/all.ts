@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Mutant } from './mutant.ts';
 import { formatReport, type MutantResult } from './report.ts';
-import { playTrial, type Trial } from './run.ts';
+import { type Outcome, playSeeds } from './run.ts';
 import { mutants } from './table.ts';
 
 const { stdout } = process;
@@ -39,11 +39,11 @@ export async function tryMutants(desired: MutantRunOptions): Promise<number> {
   const work = async () => {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
       const beganAt = performance.now();
-      const trial = await tryOne(mutant, known.get(mutant.name) ?? null, desired, control);
-      tried.push({ mutant, trial });
+      const outcome = await tryOne(mutant, known.get(mutant.name) ?? null, desired, control);
+      tried.push({ mutant, outcome });
       const seconds = ((performance.now() - beganAt) / 1_000).toFixed(1);
       say(
-        `${tried.length}/${chosen.length} ${mutant.rule} ${mutant.name}: ${tell(trial, desired.seeds)}, ${seconds} s`,
+        `${tried.length}/${chosen.length} ${mutant.rule} ${mutant.name}: ${tell(outcome, desired.seeds)}, ${seconds} s`,
       );
     }
   };
@@ -52,7 +52,7 @@ export async function tryMutants(desired: MutantRunOptions): Promise<number> {
   const table = formatReport(tried);
   say(table);
   if (desired.report !== null) writeFileSync(desired.report, table);
-  const alive = tried.filter(({ trial }) => trial.kind !== 'caught');
+  const alive = tried.filter(({ outcome }) => outcome.kind !== 'caught');
   for (const { mutant } of alive) say(`SURVIVES: ${mutant.rule} ${mutant.name}`);
   for (const [seed, what] of control.failed) say(`THE PRODUCT AS IT IS FAILS: seed ${seed}: ${what}`);
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(0);
@@ -66,16 +66,16 @@ async function tryOne(
   known: number | null,
   { seeds, ticks }: MutantRunOptions,
   control: ControlRun,
-): Promise<Trial> {
+): Promise<Outcome> {
   if (known !== null) {
-    const trial = await playTrial(mutant, [known], ticks);
-    if (trial.kind === 'caught' && (await control.isGreen(trial.seed))) return trial;
+    const outcome = await playSeeds(mutant, [known], ticks);
+    if (outcome.kind === 'caught' && (await control.isGreen(outcome.seed))) return outcome;
   }
   let from = 1;
   for (;;) {
-    const trial = await playTrial(mutant, span(from, seeds + 1), ticks);
-    if (trial.kind !== 'caught' || (await control.isGreen(trial.seed))) return trial;
-    from = trial.seed + 1;
+    const outcome = await playSeeds(mutant, span(from, seeds + 1), ticks);
+    if (outcome.kind !== 'caught' || (await control.isGreen(outcome.seed))) return outcome;
+    from = outcome.seed + 1;
     if (from > seeds) return { kind: 'green' };
   }
 }
@@ -103,20 +103,20 @@ class ControlRun {
 
   async #play(seeds: readonly number[]): Promise<void> {
     if (seeds.length === 0) return;
-    const trial = await playTrial(null, seeds, this.#ticks);
-    if (trial.kind === 'broken') throw new Error(`the simulator does not run: ${trial.what}`);
-    const failedAt = trial.kind === 'caught' ? seeds.indexOf(trial.seed) : seeds.length;
+    const outcome = await playSeeds(null, seeds, this.#ticks);
+    if (outcome.kind === 'broken') throw new Error(`the simulator does not run: ${outcome.what}`);
+    const failedAt = outcome.kind === 'caught' ? seeds.indexOf(outcome.seed) : seeds.length;
     for (const seed of seeds.slice(0, failedAt)) this.#green.add(seed);
-    if (trial.kind !== 'caught') return;
-    this.failed.set(trial.seed, trial.what);
+    if (outcome.kind !== 'caught') return;
+    this.failed.set(outcome.seed, outcome.what);
     await this.#play(seeds.slice(failedAt + 1));
   }
 }
 
-function tell(trial: Trial, seeds: number): string {
-  if (trial.kind === 'green') return `SURVIVES ${seeds} seeds`;
-  if (trial.kind === 'broken') return `does not run: ${trial.what}`;
-  return `seed ${trial.seed}, ${trial.how === firstWords(trial.what) ? '' : `${trial.how}: `}${trial.what.slice(0, 120)}`;
+function tell(outcome: Outcome, seeds: number): string {
+  if (outcome.kind === 'green') return `SURVIVES ${seeds} seeds`;
+  if (outcome.kind === 'broken') return `does not run: ${outcome.what}`;
+  return `seed ${outcome.seed}, ${outcome.how === firstWords(outcome.what) ? '' : `${outcome.how}: `}${outcome.what.slice(0, 120)}`;
 }
 
 const firstWords = (what: string): string => what.split(':')[0] ?? '';

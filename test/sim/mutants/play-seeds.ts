@@ -6,7 +6,7 @@ import { root } from './root.ts';
 import { mutants } from './table.ts';
 
 /**
- * The process of one trial: `trial.js NAME TICKS SEED…` plays the seeds in the world that the mutant makes ("none": the
+ * The process of one run: `play-seeds.js NAME TICKS SEED…` plays the seeds in the world that the mutant makes ("none": the
  * product as it is) until one fails. On each line a seed that begins, or what it failed by.
  */
 const [name = '', ticks = '', ...seeds] = process.argv.slice(2);

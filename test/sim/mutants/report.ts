@@ -1,17 +1,17 @@
 import { type Mutant, rules } from './mutant.ts';
-import type { Trial } from './run.ts';
+import type { Outcome } from './run.ts';
 import { heldElsewhere, mutants } from './table.ts';
 
 export interface MutantResult {
   readonly mutant: Mutant;
-  readonly trial: Trial;
+  readonly outcome: Outcome;
 }
 
 /** What caught each mutant, as a Markdown page. */
 export function formatReport(tried: readonly MutantResult[]): string {
-  const rows = tried.map(({ mutant, trial }) => {
-    const seeds = trial.kind === 'caught' ? String(trial.seed) : '–';
-    return `| ${mutant.rule} | ${mutant.name} | ${mutant.why} | ${caughtBy(trial)} | ${seeds} |`;
+  const rows = tried.map(({ mutant, outcome }) => {
+    const seeds = outcome.kind === 'caught' ? String(outcome.seed) : '–';
+    return `| ${mutant.rule} | ${mutant.name} | ${mutant.why} | ${caughtBy(outcome)} | ${seeds} |`;
   });
   const elsewhere = heldElsewhere.map(
     ({ rule, what, why, tests }) =>
@@ -36,10 +36,10 @@ export function formatReport(tried: readonly MutantResult[]): string {
   ].join('\n');
 }
 
-function caughtBy(trial: Trial): string {
-  switch (trial.kind) {
+function caughtBy(outcome: Outcome): string {
+  switch (outcome.kind) {
     case 'caught':
-      return trial.how;
+      return outcome.how;
     case 'green':
       return '**survives**';
     case 'broken':

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Mutant } from './mutant.ts';
 
-/** A trial that prints nothing during so much processor time hangs, in milliseconds: a seed takes a fraction of a second. */
+/** A run that prints nothing during so much processor time hangs, in milliseconds: a seed takes a fraction of a second. */
 const hangMs = 60_000;
 
 /** The processor time of a process, which does not pass while a busy machine keeps it waiting. Without /proc, the clock. */
@@ -16,7 +16,7 @@ function readCpuMs(pid: number | undefined): number {
 }
 
 /** How a run of seeds ended. */
-export type Trial =
+export type Outcome =
   | { readonly kind: 'green' }
   /** `how`: the failed invariant, `crash` or `hang`; `what`: the checker's own words. */
   | { readonly kind: 'caught'; readonly seed: number; readonly how: string; readonly what: string }
@@ -24,7 +24,7 @@ export type Trial =
   | { readonly kind: 'broken'; readonly what: string };
 
 /** Plays the seeds in a process of their own, in order, until one fails. Null: the product as it is. */
-export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks: number): Promise<Trial> {
+export function playSeeds(mutant: Mutant | null, seeds: readonly number[], ticks: number): Promise<Outcome> {
   const script = fileURLToPath(new URL('./play-seeds.js', import.meta.url));
   const child = spawn(
     process.execPath,
@@ -72,7 +72,7 @@ export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks
   });
 }
 
-interface TrialExit {
+interface RunExit {
   readonly seed: number | null;
   readonly failure: string | null;
   readonly hangs: boolean;
@@ -80,7 +80,7 @@ interface TrialExit {
   readonly said: string;
 }
 
-function judge({ seed, failure, hangs, code, said }: TrialExit): Trial {
+function judge({ seed, failure, hangs, code, said }: RunExit): Outcome {
   if (seed === null) return { kind: 'broken', what: said };
   if (failure !== null) return { kind: 'caught', seed, how: howOf(failure), what: firstLine(failure) };
   if (hangs) return { kind: 'caught', seed, how: 'hang', what: `nothing for ${hangMs / 1000} s` };

@@ -66,14 +66,14 @@ export class ModelJobs {
     this.machine = new JobMachine(JSON.parse(world.jobs.file), supervisor.machine.state);
   }
 
-  open(isTakeover: boolean): void {
+  open(isReattachment: boolean): void {
     for (const job of this.machine.stored.jobs) {
       const run = this.#world.jobs.runs.find(({ pid, work }) => pid === job.run?.pid && work.isAlive);
       if (run !== undefined) this.#follow(job, run);
     }
     this.step({
       kind: 'open',
-      isTakeover,
+      isReattachment,
       hasProcesses: ({ pid }) => [...this.#runs.values()].some((run) => run.pid === pid),
     });
   }

@@ -50,7 +50,7 @@ export class OperationsSupervisor {
     world.log.line('supervisor', `begins term ${disk.term}`);
     const inherited = disk.view;
     this.step({ kind: 'begin', term: disk.term, inherited });
-    if (disk.term > 1) this.#takeOver();
+    if (disk.term > 1) this.#reattach();
     this.jobs.open(disk.term > 1);
     this.step({ kind: 'start' });
     world.scheduler.every(operationTickMs, this.thread, () => {
@@ -60,7 +60,7 @@ export class OperationsSupervisor {
   }
 
   /** As in cluster/reattachment/reattachment.ts. */
-  #takeOver(): void {
+  #reattach(): void {
     const world = this.#world;
     const { view } = world.disk;
     for (const worker of world.workers) if (!worker.isConnected) worker.process.kill();

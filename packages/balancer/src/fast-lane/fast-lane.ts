@@ -31,7 +31,7 @@ export class FastLane {
   readonly context: BalancerContext;
   readonly #server: HttpServer;
   readonly #connections = new SwapRemoveSet<ClientConnection>();
-  readonly counts = { connections: 0, handedOver: 0 };
+  readonly counts = { connections: 0, switched: 0 };
   readonly #passToCarefulLane: (socket: Socket) => void;
 
   constructor(server: HttpServer, context: BalancerContext) {
@@ -48,8 +48,8 @@ export class FastLane {
   }
 
   /** The careful lane takes over, from a request's first byte on. */
-  handOver(connection: ClientConnection, socket: Socket): void {
-    this.counts.handedOver += 1;
+  switchLane(connection: ClientConnection, socket: Socket): void {
+    this.counts.switched += 1;
     this.forget(connection);
     this.#passToCarefulLane(socket);
   }
@@ -64,14 +64,14 @@ export class FastLane {
       if (connection.isBusy) continue;
       const ms = nowMs - connection.sinceMs;
       if (connection.isMidway) {
-        if (ms > timeoutMs) handOver(connection);
+        if (ms > timeoutMs) switchLane(connection);
       } else if (ms > keepAliveMs + idleSlackMs) closeIfStillIdle(connection.socket);
     }
   }
 
   /** The port is closing: incomplete requests go to the careful lane, which responds and then closes their connections. */
   refuseNew(): void {
-    for (const connection of [...this.#connections]) if (connection.isMidway) connection.handOver();
+    for (const connection of [...this.#connections]) if (connection.isMidway) connection.switchLane();
   }
 
   closeIdle(): void {
@@ -160,14 +160,14 @@ class ClientConnection {
     return this.#response === null && this.#bytes > 0;
   }
 
-  handOver(): void {
+  switchLane(): void {
     const socket = this.#socket;
     this.#detach();
     // Node's parser reads past the socket's stream, so new bytes would overtake any chunk that a pause leaves there. It gets only one.
     for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) this.#chunks.push(chunk);
     const bytes = this.#drainChunks();
     if (bytes.length > 0) socket.unshift(bytes);
-    this.#lane.handOver(this, socket);
+    this.#lane.switchLane(this, socket);
     socket.resume();
   }
 
@@ -279,14 +279,14 @@ class ClientConnection {
       if (hasEnded) this.#lingerWhenSent();
       else {
         this.#keep(bytes);
-        this.handOver();
+        this.switchLane();
       }
     } else {
       const bodyAt = plain.received.length;
       const end = bodyAt + plain.bodyBytes;
       if (end > bytes.length) {
         // A slow body is forwarded as it arrives, by the careful lane.
-        this.#bodyTimer ??= setTimeout(handOver, liveBodyMs, this);
+        this.#bodyTimer ??= setTimeout(switchLane, liveBodyMs, this);
         this.#awaitMore(bytes, end);
         return;
       }
@@ -303,7 +303,7 @@ class ClientConnection {
     }
     this.#keep(bytes);
     this.#wanted = wanted;
-    if (this.#isTooMuch) this.handOver();
+    if (this.#isTooMuch) this.switchLane();
     else if (this.#count === 1) this.sinceMs = performance.now();
   }
 
@@ -383,7 +383,7 @@ class ClientConnection {
   }
 }
 
-const handOver = (connection: ClientConnection): void => runGuarded(connection.socket, () => connection.handOver());
+const switchLane = (connection: ClientConnection): void => runGuarded(connection.socket, () => connection.switchLane());
 
 /** False: the balancer responds itself, which only the careful lane does. */
 function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: BalancerSettings): boolean {

@@ -10,8 +10,8 @@ import {
   formatDeath,
   formatDifferences,
   formatPersistence,
+  formatReattachment,
   formatReload,
-  formatTakeover,
 } from './format-events.ts';
 import type { LineWriter } from './line-writer.ts';
 import { StartProgress } from './start-progress.ts';
@@ -99,7 +99,7 @@ export function formatEvent(
       return [...readyLines(facts, event, screen.columns()), screen.paint('green', formatReady(sinceStartMs))];
     case 'adopted':
       return [
-        screen.paint('green', formatTakeover(event)),
+        screen.paint('green', formatReattachment(event)),
         ...formatDifferences(event.differences).map((line) => screen.paint('yellow', line)),
       ];
     case 'death':

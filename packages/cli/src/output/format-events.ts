@@ -93,11 +93,11 @@ export const formatReason = ({ reason, shownAs }: StartFailure): string =>
 export const formatBriefReason = (failure: StartFailure): string =>
   failure.shownAs === 'refusal' ? 'the reason is shown above' : formatReason(failure);
 
-type TakeoverEvent = ClusterEvent & { readonly kind: 'adopted' };
-type ShownDifference = TakeoverEvent['differences'][number];
+type ReattachmentEvent = ClusterEvent & { readonly kind: 'adopted' };
+type ShownDifference = ReattachmentEvent['differences'][number];
 
 /** `took over 3 nodes and 1 balancer from the former supervisor`. */
-export function formatTakeover({ nodes, balancers }: TakeoverEvent): string {
+export function formatReattachment({ nodes, balancers }: ReattachmentEvent): string {
   const workers = nodes.length === 0 ? '' : `${count(nodes.length, 'node')} and `;
   return `took over ${workers}${count(balancers.length, 'balancer')} from the former supervisor`;
 }

@@ -9,8 +9,8 @@ import {
   formatDifferences,
   formatPersistence,
   formatReason,
+  formatReattachment,
   formatReload,
-  formatTakeover,
 } from './format-events.ts';
 import type { LineWriter } from './line-writer.ts';
 
@@ -54,7 +54,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts & NodeNoteFact
         return log[level]({ event: kind, ...event.report }, formatDeath(event.report));
       }
       if (event.kind === 'adopted') {
-        const said = [formatTakeover(event), ...formatDifferences(event.differences)];
+        const said = [formatReattachment(event), ...formatDifferences(event.differences)];
         return log[level]({ event: kind, ...fields }, said.join('\n'));
       }
       if (event.kind === 'reloaded') {

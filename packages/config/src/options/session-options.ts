@@ -54,7 +54,7 @@ export const sessionLogOptions = {
   keepSessions: {
     reader: onOff,
     byDefault: 'on',
-    takes: 'takeover',
+    takes: 'reattachment',
     means:
       'With `on`, Limpet saves the sessions in the run directory when you stop the cluster, and loads them when you start it again.',
     effect:

@@ -12,7 +12,7 @@ interface ReadyWorker {
 /** What the supervisor saw, or what the operator wants. */
 export type MembershipEvent =
   /**
-   * The takeover of `inherited` is complete, so the first view of the new term is due. `dead` must list all members of the inherited view that
+   * The reattachment of `inherited` is complete, so the first view of the new term is due. `dead` must list all members of the inherited view that
    * have died: earlier `died` events do not remove them.
    */
   | { readonly kind: 'inherited'; readonly dead: readonly Death[] }
@@ -32,7 +32,7 @@ export type MembershipEvent =
   /** The node will not be restarted. */
   | { readonly kind: 'givenUp'; readonly node: NodeId }
   /**
-   * The operator wants the node out of the ring until `undrain`. Views do not contain the desired state, so after a takeover the caller
+   * The operator wants the node out of the ring until `undrain`. Views do not contain the desired state, so after a reattachment the caller
    * sends one of the two events for every node. Until then, a drain in progress continues.
    */
   | { readonly kind: 'drain'; readonly node: NodeId }

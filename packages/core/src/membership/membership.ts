@@ -37,7 +37,7 @@ type JoinCandidate = Omit<Member, 'id'>;
 export class Membership {
   readonly #options: MembershipOptions;
   #view: View | null;
-  #awaitsTakeover: boolean;
+  #awaitsReattachment: boolean;
   #wanted: readonly NodeId[];
   /** Nodes that the operator wants out of the ring. This is desired state, kept apart from observed state. */
   readonly #out = new Set<NodeId>();
@@ -69,7 +69,7 @@ export class Membership {
     this.#options = options;
     this.#wanted = options.wanted;
     this.#view = options.inherited;
-    this.#awaitsTakeover = options.inherited !== null;
+    this.#awaitsReattachment = options.inherited !== null;
     const { inherited } = options;
     if (inherited === null) return;
     for (const id of inherited.ring) this.#known.add(id);
@@ -143,9 +143,9 @@ export class Membership {
   /** Publishes the first view of this term: the inherited view without the members that have died since. */
   #inherit(dead: readonly Death[], nowMs: number): readonly MembershipEffect[] {
     const inherited = this.#view;
-    assert(inherited !== null && this.#awaitsTakeover, 'a view is inherited once');
+    assert(inherited !== null && this.#awaitsReattachment, 'a view is inherited once');
     assert(this.#options.term > inherited.term, 'a new supervisor has a new term');
-    this.#awaitsTakeover = false;
+    this.#awaitsReattachment = false;
     const deaths = dead.filter(({ node, incarnation }) => hasMember(inherited, node, incarnation));
     const rest = deaths.reduce((view, { node }) => withoutMember(view, node), inherited);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
@@ -196,7 +196,7 @@ export class Membership {
       if (this.#view?.members[node] === undefined) effects.push({ kind: 'drained', node, incarnation });
     }
     const view = this.#view;
-    if (view === null || this.#awaitsTakeover) return effects;
+    if (view === null || this.#awaitsReattachment) return effects;
     this.#queueLeavers(view, nowMs);
     for (const id of view.leaving) this.#rejoin(view, id);
     return effects;
@@ -224,7 +224,7 @@ export class Membership {
   /** Publishes the next join, drain or placement change that is due. */
   #move(nowMs: number): readonly MembershipEffect[] {
     const view = this.#view;
-    if (this.#awaitsTakeover) return [];
+    if (this.#awaitsReattachment) return [];
     const joiners = [...this.#candidates.keys()].filter((node) => !this.#standby.includes(node));
     if (view === null || view.ring.length === 0) {
       return joiners.length > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view, joiners, nowMs)] : [];
@@ -278,7 +278,7 @@ export class Membership {
   }
 
   #stepSlowStart(nowMs: number): readonly MembershipEffect[] {
-    const next = this.#view === null || this.#awaitsTakeover ? null : this.#slowStart.step(this.#view, nowMs);
+    const next = this.#view === null || this.#awaitsReattachment ? null : this.#slowStart.step(this.#view, nowMs);
     return next === null ? [] : [this.#publish(next, nowMs)];
   }
 
@@ -354,7 +354,7 @@ export class Membership {
     if (this.#candidates.get(node)?.incarnation === incarnation) this.#candidates.delete(node);
     this.#drained.delete(formatAddress({ id: node, incarnation }));
     const view = this.#view;
-    if (view === null || this.#awaitsTakeover || !hasMember(view, node, incarnation)) return [];
+    if (view === null || this.#awaitsReattachment || !hasMember(view, node, incarnation)) return [];
     const rest = withoutMember(view, node);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
     return [this.#publish(rest, nowMs, deaths), ...this.#move(nowMs)];
@@ -373,7 +373,7 @@ export class Membership {
   /** When all members are done, the view is settled and the leaving members are drained. */
   #settle(): readonly MembershipEffect[] {
     const view = this.#view;
-    if (view === null || view.ring.length === 0 || this.#awaitsTakeover) return [];
+    if (view === null || view.ring.length === 0 || this.#awaitsReattachment) return [];
     const holders = Object.values(view.members).filter(({ id }) => !this.#isDrained(view, id));
     if (!holders.every(({ id }) => this.#done.has(id))) return [];
     const effects: MembershipEffect[] = [];

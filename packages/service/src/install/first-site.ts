@@ -17,7 +17,7 @@ import {
 import { addressesIn } from '../systemd/ports.ts';
 import { formatServiceUnit, formatSocketUnit, unitsFolder } from '../systemd/service-files.ts';
 import { parseResult } from '../target/run-as-user.ts';
-import { checkTakeover, runAsService } from '../upgrade/upgrade-steps.ts';
+import { checkReattachment, runAsService } from '../upgrade/upgrade-steps.ts';
 
 /* The second site's install moves the first one behind the front. That changes its ports, and nothing else about it. */
 
@@ -65,7 +65,7 @@ function checkMove(site: InstalledService): number {
     throw serviceError(
       `the front does not accept a PROXY header. Turn the protocol off in your proxy, and run limpet service install --service ${name} --proxy-protocol off`,
     );
-  checkTakeover(site, 'check-restart');
+  checkReattachment(site, 'check-restart');
   return settings.connections * settings.balancers;
 }
 

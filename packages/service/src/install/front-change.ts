@@ -6,7 +6,7 @@ import { problemOf, serviceError } from '../machine/machine.ts';
 import { hasPublicState } from '../permissions/close-files.ts';
 import { type InstalledService, type Service, stateFolderOf } from '../records/installed-services.ts';
 import { isInUse } from '../systemd/ports.ts';
-import { checkTakeover } from '../upgrade/upgrade-steps.ts';
+import { checkReattachment } from '../upgrade/upgrade-steps.ts';
 import { moveSite, planMove } from './first-site.ts';
 import { HeldJobs, readStatus } from './held-jobs.ts';
 
@@ -90,7 +90,7 @@ export class FrontChange {
   async #move(first: InstalledService, say: (line: string) => void): Promise<void> {
     const { name } = first;
     // A push or a deploy may have begun while the install has waited.
-    checkTakeover(first, 'check-restart');
+    checkReattachment(first, 'check-restart');
     const wasPublic = hasPublicState(name);
     say(
       `moving ${name} behind a front (a shared HAProxy), which takes over ports ${httpPort} and ${httpsPort}: ${name} restarts once${this.#aboutSessions}. Requests fail while its app shuts down, and for about a second more`,

@@ -209,7 +209,7 @@ export function renameInAppFolder(from: string, to: string, changes: Changes): v
 }
 
 /** Moves what belongs to the user out of the app's folder, into a folder of the user. An undo also moves back what appears later. */
-export function handOver(from: string, to: string, account: Account, changes: Changes): void {
+export function moveToUser(from: string, to: string, account: Account, changes: Changes): void {
   const move = (source: string, target: string): void =>
     void withPinned(dirname(to), (_, { uid }) => {
       if (uid !== account.uid) throw serviceError(`${dirname(to)} does not belong to the user ${account.name}`);
@@ -240,7 +240,7 @@ function copyOver(from: string, to: string, account: Account, changes: Changes):
   renameInAppFolder(from, originalOf(from), changes);
 }
 
-/** Deletes what `handOver` has kept of a path that it had to copy. */
+/** Deletes what `moveToUser` has kept of a path that it had to copy. */
 export function deleteOriginal(path: string, account: Account): void {
   const original = originalOf(path);
   const stat = statOf(original);

@@ -28,9 +28,9 @@ import { type Changes, modeOf, realOf, statOf } from '../machine/changes.ts';
 import { type Account, asUser, findAccount, serviceError, tryProgram } from '../machine/machine.ts';
 import {
   deleteOriginal,
-  handOver,
   linkInAppFolder,
   makeAppFolder,
+  moveToUser,
   renameInAppFolder,
   resolveSafely,
   takeBack,
@@ -395,7 +395,7 @@ export class OwnFiles {
       // A killed copy to another file system leaves the same file in both places, and the staged one has the journal.
       if (isStaged() && !this.#asUser(() => isSameFile(own, staged))) this.#asUser(() => files.gather(one, 'moved'));
       this.#asUser(() => changes.makeFolder(dirname(staged), 0o700));
-      for (const ending of [...sqliteEndings, '']) handOver(own + ending, staged + ending, account, changes);
+      for (const ending of [...sqliteEndings, '']) moveToUser(own + ending, staged + ending, account, changes);
     }
     this.#asUser(() => {
       files.gather(one, isStaged() ? 'moved' : copy);

@@ -16,13 +16,14 @@ import {
  * An app that saves a shared file by renaming a new one over it replaces the link in its release, so the newest content is there and not
  * in `shared`. The old version may still do that while it ends, after the push has last looked. So a new release reaches such a file through
  * one more link, `handover/<release>`, which leads to the old release until the new one serves, and to `shared` from then on. The push
- * switches that link, and not the one in the release, which the new version may be replacing just then.
+ * switches that link, and not the one in the release, which the new version may be replacing just then. The folder has its name
+ * from earlier releases, whose links lead through it.
  */
 
 const fileIn = (release: string, path: string): string => join(appFolderOf(release), path);
 
 /** Passes the newest content of the shared files from the release that serves to the next one. */
-export class Handover {
+export class Cutover {
   readonly #release: string;
   readonly #replaced: string | null;
   readonly #shared: string;

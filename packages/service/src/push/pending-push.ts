@@ -12,7 +12,7 @@ import {
   pruneRelease,
   readRecord,
 } from '../releases/release-record.ts';
-import { Handover } from './cutover.ts';
+import { Cutover } from './cutover.ts';
 import { DataCheck, formatNames, type ReleaseChange } from './data-check.ts';
 import { groupFiles } from './find-data.ts';
 import { hasMigrated, staysMigrated } from './migration.ts';
@@ -30,7 +30,7 @@ interface PushRecord extends Pick<ReleaseChange, 'app' | 'left'> {
   readonly release: string;
   /** The release that had the users when the push began. */
   readonly replaced: string | null;
-  /** The paths of the handover. They are recorded when the deploy begins. */
+  /** The paths of the cutover. They are recorded when the deploy begins. */
   readonly passed?: readonly string[];
 }
 
@@ -44,14 +44,14 @@ export class PendingPush {
   readonly release: string;
   readonly check: DataCheck;
   readonly #place: PushPlace;
-  readonly #handover: Handover;
+  readonly #cutover: Cutover;
   #record: PushRecord;
 
   constructor(place: PushPlace, record: PushRecord) {
     const { release, replaced, passed } = record;
     [this.#place, this.#record, this.release] = [place, record, release];
     this.check = new DataCheck({ ...place, ...record }, release, replaced);
-    this.#handover = new Handover(release, replaced, passed);
+    this.#cutover = new Cutover(release, replaced, passed);
   }
 
   /** The push that was killed, if there is one. Call with the lock of pushes. */
@@ -81,7 +81,7 @@ export class PendingPush {
   }
 
   beginDeploy(): void {
-    this.#record = { ...this.#record, passed: [...this.#handover.paths] };
+    this.#record = { ...this.#record, passed: [...this.#cutover.paths] };
     writeWhole(recordFileOf(this.#place), JSON.stringify(this.#record));
   }
 
@@ -89,7 +89,7 @@ export class PendingPush {
   openLinks(tracked: readonly string[]): SharedLinks {
     const { site, repository } = this.#place;
     const named = site.service === undefined ? null : findNamedPaths(site.service);
-    return new SharedLinks(this.release, tracked, repository, named, this.#handover);
+    return new SharedLinks(this.release, tracked, repository, named, this.#cutover);
   }
 
   /** For a push that has succeeded, so it throws nothing. `isServing`: the cluster runs the release. */
@@ -105,7 +105,7 @@ export class PendingPush {
       () => replaced && !isRepeated && site.point('previous', replaced),
     );
     const isShared = this.#try('the shared files could not be updated', () => {
-      if (!isOldServing()) this.#handover.complete();
+      if (!isOldServing()) this.#cutover.complete();
       (links ?? this.openLinks(repository.listFiles(commit))).commit();
     });
     this.#try('the old releases could not be searched for data', () => {

@@ -7,7 +7,7 @@ import { serviceError } from '../machine/machine.ts';
 import { ignoreSignals, lockPushes } from '../machine/push-lock.ts';
 import { deployArguments } from '../records/installed-services.ts';
 import { appDirOf, appFolderOf, commitOf } from '../releases/release-record.ts';
-import { Handover } from './cutover.ts';
+import { Cutover } from './cutover.ts';
 import { DataCheck, type ReleaseChange } from './data-check.ts';
 import { hasMigrated, staysMigrated } from './migration.ts';
 import { finishEarlierPush } from './pending-push.ts';
@@ -83,7 +83,7 @@ async function restore(
   const change = { ...request, app, commit: commitOf(previous) };
   // For a service, the install has linked into all releases whatever has become shared since.
   if (site.service === undefined)
-    new SharedLinks(previous, [], repository, null, new Handover(previous, null)).linkMissing();
+    new SharedLinks(previous, [], repository, null, new Cutover(previous, null)).linkMissing();
   if (new DataCheck(change, previous, withdrawn).refusesRollback(withdrawn))
     throw refusal('the previous release would lack or reset data');
   if (site.checkStart(previous) === 'fails') throw refusal(`Limpet could not start in ${previous}`);

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFile
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Handover } from './cutover.ts';
+import { Cutover } from './cutover.ts';
 import { GitRepository } from './repository.ts';
 import { SharedLinks } from './shared-links.ts';
 
@@ -20,7 +20,7 @@ function pushLogo(onServer: string) {
   writeFileSync(logo, onServer);
   const repository = new GitRepository(join(site, 'work/.git'));
   repository.extract('HEAD', release);
-  const links = new SharedLinks(release, ['uploads/logo.svg'], repository, [], new Handover(release, null));
+  const links = new SharedLinks(release, ['uploads/logo.svg'], repository, [], new Cutover(release, null));
   links.link();
   return { links, release, logo };
 }

@@ -22,7 +22,7 @@ import {
   siteOf,
 } from '../releases/release-record.ts';
 import { holdsCode, isSameFile, readSharedList, sharedListOf } from '../releases/shared-files.ts';
-import type { Handover } from './cutover.ts';
+import type { Cutover } from './cutover.ts';
 import type { GitRepository } from './repository.ts';
 
 /** Until its end, a push keeps the pushed files that it has `added` to `shared`, and its `updates` of an earlier push's files there. */
@@ -70,7 +70,7 @@ export class SharedLinks {
   readonly #repository: GitRepository;
   /** Null: every line of `shared.txt` counts as named, because a person has written the list. */
   readonly #named: readonly string[] | null;
-  readonly #handover: Handover;
+  readonly #cutover: Cutover;
   readonly #tracked: readonly string[];
   /** The paths that have got a link, except those for which a release's own file is welcome. */
   readonly #linked = new Set<string>();
@@ -85,10 +85,10 @@ export class SharedLinks {
     tracked: readonly string[],
     repository: GitRepository,
     named: readonly string[] | null,
-    handover: Handover,
+    cutover: Cutover,
   ) {
     [this.#site, this.#release, this.#repository, this.#named] = [siteOf(release), release, repository, named];
-    [this.#folder, this.#handover, this.#tracked] = [appFolderOf(release), handover, asAppPaths(release, tracked)];
+    [this.#folder, this.#cutover, this.#tracked] = [appFolderOf(release), cutover, asAppPaths(release, tracked)];
   }
 
   #homeOf(path: string): string {
@@ -147,7 +147,7 @@ export class SharedLinks {
     if (hasLinkAbove(this.#folder, path)) return;
     const stat = statOf(own);
     if (isLinkToShared(this.#release, path) || (stat !== undefined && this.#hasServed)) return;
-    const target = this.#hasServed ? this.#homeOf(path) : this.#handover.targetOf(path);
+    const target = this.#hasServed ? this.#homeOf(path) : this.#cutover.targetOf(path);
     if (stat !== undefined && !stat.isSymbolicLink())
       for (const file of this.#tracked.filter((one) => isInside(one, path))) this.#offer(file);
     rmSync(own, { recursive: true, force: true });

@@ -7,7 +7,7 @@ import type { Service } from '../records/installed-services.ts';
 
 /* What an owner may have added to the unit, and `limpet upgrade` has to find before it ends the supervisor. The service's user checks it. */
 
-/** The command for an upgrade that cannot be a takeover. A plain restart would keep a service's copy of the machine's Limpet. */
+/** The command for an upgrade that cannot be a reattachment. A plain restart would keep a service's copy of the machine's Limpet. */
 export const formatUpgradeByRestart = (service: Service): string =>
   usesMachineLimpet(service)
     ? `limpet upgrade --restart --service ${service.name}`

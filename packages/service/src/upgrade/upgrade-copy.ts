@@ -9,7 +9,7 @@ import { endSignals } from '../machine/push-lock.ts';
 import type { Service } from '../records/installed-services.ts';
 import { replaceSupervisor } from './replace-supervisor.ts';
 import {
-  checkTakeover,
+  checkReattachment,
   finish,
   prepare,
   report,
@@ -111,7 +111,7 @@ async function goBack(
     for (const endMs = performance.now() + retryMs; !units.isActive && performance.now() < endMs;) await sleep(pollMs);
     if (!units.isActive) return `${keeps}, but that supervisor does not start either.`;
     if (!hasNewSupervisor) return `${keeps}, and serves as before.`;
-    checkTakeover(service, 'check');
+    checkReattachment(service, 'check');
     await replaceSupervisor(units);
     if (runAsService(service, ['upgrade', `${stepFlag}=finish`]).isOk) return `${keeps}, and all processes run it.`;
     return `${keeps}, and its supervisor runs that again. Not all other processes were replaced: see limpet status --service ${name}`;

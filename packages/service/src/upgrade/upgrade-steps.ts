@@ -32,7 +32,7 @@ export const sayOf =
 /** Checks the Limpet of `next`, and updates the front. `startsAnew`: it takes no processes over. */
 export async function prepare({ say }: UpgradeContext, next: Service, startsAnew: boolean): Promise<void> {
   say(`checking ${next.command} with ${next.node}`);
-  if (!startsAnew) checkTakeover(next, 'check');
+  if (!startsAnew) checkReattachment(next, 'check');
   // A bad line in `_headers` fails the check, but not the start.
   else if (parseResult(runAsService(next, ['check', '--json', ...startArguments(next)]).output).settings === undefined)
     checkWith(next, ['check', ...startArguments(next)]);
@@ -69,7 +69,7 @@ export function runAsService(service: Service, words: readonly string[]): Return
 }
 
 /** Throws LIMPET_SERVICE unless the unit's Limpet runs on its Node, and can take the cluster over or restart it. */
-export const checkTakeover = (service: Service, step: 'check' | 'check-restart'): void =>
+export const checkReattachment = (service: Service, step: 'check' | 'check-restart'): void =>
   checkWith(service, ['upgrade', `${stepFlag}=${step}`]);
 
 function checkWith(service: Service, words: readonly string[]): void {

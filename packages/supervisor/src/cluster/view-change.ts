@@ -31,7 +31,7 @@ export function publishView(
   checkServing(cluster);
 }
 
-/** Ends the start once a node and the balancers serve. After a takeover the cluster serves already, so one balancer is enough. */
+/** Ends the start once a node and the balancers serve. After a reattachment the cluster serves already, so one balancer is enough. */
 export function checkServing(cluster: ViewChangeContext): void {
   const { options, port, balancers, workers, desired, state } = cluster;
   const { ring } = state;

@@ -90,13 +90,13 @@ export class Jobs {
   }
 
   /** Takes over what an earlier supervisor has left, and begins to follow the options. */
-  open(isTakeover: boolean): void {
+  open(isReattachment: boolean): void {
     this.#isOpened = true;
     withOneScan(() => {
       for (const job of this.#jobs) if (job.run !== null) this.#inherit(job, job.run);
     });
     const living = [...this.#runs.keys()].map(({ run }) => run);
-    this.#step({ kind: 'open', isTakeover, hasProcesses: (run) => living.includes(run) });
+    this.#step({ kind: 'open', isReattachment, hasProcesses: (run) => living.includes(run) });
   }
 
   #inherit(job: Job, run: JobRun): void {

@@ -34,7 +34,7 @@ export class PublicPort {
   #isClosed = false;
   readonly #starting = new Set<Promise<unknown>>();
 
-  /** `listeners` is null after a takeover, when only inherited processes have the sockets. */
+  /** `listeners` is null after a reattachment, when only inherited processes have the sockets. */
   constructor(environment: ProcessEnvironment, listeners: BoundPorts | null, ports: Ports) {
     this.#environment = environment;
     this.#listeners = listeners;

@@ -28,7 +28,7 @@ export type JobCommand =
 export type JobEvent =
   | JobCommand
   /** The first event. Each run that has processes must then get its `exited` and its `gone`. */
-  | { readonly kind: 'open'; readonly isTakeover: boolean; hasProcesses(run: JobRun): boolean }
+  | { readonly kind: 'open'; readonly isReattachment: boolean; hasProcesses(run: JobRun): boolean }
   | { readonly kind: 'tick' }
   /** A restart of all nodes has begun. Jobs get the new code when it has succeeded. */
   | { readonly kind: 'nodes-restart' }
@@ -60,8 +60,8 @@ export interface JobSurroundings {
   readonly monotonicMs: number;
 }
 
-/** A takeover is no stop, so a run that is due in the present minute still takes place. */
-const takeoverMs = 60_000;
+/** A reattachment is no stop, so a run that is due in the present minute still takes place. */
+const reattachmentMs = 60_000;
 const knownRunsMax = 1_000;
 
 /**
@@ -184,21 +184,21 @@ export class JobMachine {
     }
   }
 
-  #open({ isTakeover, hasProcesses }: JobEvent & { readonly kind: 'open' }): void {
+  #open({ isReattachment, hasProcesses }: JobEvent & { readonly kind: 'open' }): void {
     const stored = this.#stored;
     const { lines, nowMs } = this.#now;
-    if (!isTakeover) {
+    if (!isReattachment) {
       // A job may have outlived all nodes. The new ones run the code that is on disk now.
       stored.restarts += 1;
       stored.isRestarting = false;
     }
     for (const job of stored.jobs) {
-      job.passedMs = Math.max(job.passedMs, isTakeover ? nowMs - takeoverMs : nowMs);
-      if (!isTakeover) Object.assign(job, { shortLives: 0, recentEnds: [] });
+      job.passedMs = Math.max(job.passedMs, isReattachment ? nowMs - reattachmentMs : nowMs);
+      if (!isReattachment) Object.assign(job, { shortLives: 0, recentEnds: [] });
       if (job.run !== null && !hasProcesses(job.run)) recordEnd(job, job.run.exit ?? this.#exitOf(job, 'unknown'));
       else if (job.run?.isStopping) this.#effects.push({ kind: 'end', job, signal: null, wasAsked: true });
     }
-    if (!isTakeover && lines !== null && stored.jobs.every(({ run }) => run === null)) {
+    if (!isReattachment && lines !== null && stored.jobs.every(({ run }) => run === null)) {
       this.#applyLines(lines);
       renumber(stored.jobs, lines);
     }

@@ -1,6 +1,6 @@
 import { nodeIdAt, type View } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { greetMs, type OrphanProcess, proofMs, type TakeoverEffect, TakeoverMachine } from './reattachment.ts';
+import { greetMs, type OrphanProcess, proofMs, type ReattachmentEffect, ReattachmentMachine } from './reattachment.ts';
 
 const viewOf = (number: number, more: Partial<View> = {}): View => {
   const ring = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
@@ -24,7 +24,7 @@ const balancer = (index: number): OrphanProcess => ({ role: 'balancer', name: `b
 const all = [worker(1), worker(2), worker(3), balancer(1)];
 
 const begin = (processes: readonly OrphanProcess[] = all, view: View | null = newest, nowMs = 0) =>
-  new TakeoverMachine({ term: 4, newest: view, processes }, nowMs);
+  new ReattachmentMachine({ term: 4, newest: view, processes }, nowMs);
 
 const greet = (left: OrphanProcess, view: View | null = newest) =>
   ({
@@ -36,7 +36,7 @@ const greet = (left: OrphanProcess, view: View | null = newest) =>
 const died = ({ name, incarnation }: OrphanProcess) => ({ kind: 'died', name, incarnation }) as const;
 
 /** `begin 4 after 3.5 without n2`, `kill n3.1`, `learned 3.6`. */
-const said = (effects: readonly TakeoverEffect[]) =>
+const said = (effects: readonly ReattachmentEffect[]) =>
   effects.map((effect) => {
     if (effect.kind === 'kill') return `kill ${effect.name}.${effect.incarnation}`;
     if (effect.kind === 'learned') return `learned ${effect.view.term}.${effect.view.number}`;
@@ -45,30 +45,30 @@ const said = (effects: readonly TakeoverEffect[]) =>
   });
 
 /** Reconnects these processes, then advances the clock. */
-function after(takeover: TakeoverMachine, greeting: readonly OrphanProcess[]) {
-  for (const left of greeting) expect(takeover.step(greet(left, newest), 10)).toEqual([]);
-  expect(takeover.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
-  return said(takeover.step({ kind: 'tick' }, greetMs));
+function after(reattachment: ReattachmentMachine, greeting: readonly OrphanProcess[]) {
+  for (const left of greeting) expect(reattachment.step(greet(left, newest), 10)).toEqual([]);
+  expect(reattachment.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
+  return said(reattachment.step({ kind: 'tick' }, greetMs));
 }
 
-describe('a takeover', () => {
+describe('a reattachment', () => {
   test('begins at once under the next term when all processes reconnect', () => {
-    const takeover = begin();
-    for (const left of all.slice(0, 3)) expect(takeover.step(greet(left), 10)).toEqual([]);
-    expect(said(takeover.step(greet(balancer(1)), 20))).toEqual(['begin 4 after 3.5 without nobody']);
-    expect(takeover.step(died(worker(1)), 30)).toEqual([]);
+    const reattachment = begin();
+    for (const left of all.slice(0, 3)) expect(reattachment.step(greet(left), 10)).toEqual([]);
+    expect(said(reattachment.step(greet(balancer(1)), 20))).toEqual(['begin 4 after 3.5 without nobody']);
+    expect(reattachment.step(died(worker(1)), 30)).toEqual([]);
   });
 
   test('does not wait for a member that has died', () => {
-    const takeover = begin([worker(1), worker(3)]);
-    takeover.step(greet(worker(1)), 5);
-    expect(said(takeover.step(greet(worker(3)), 6))).toEqual(['begin 4 after 3.5 without n2']);
+    const reattachment = begin([worker(1), worker(3)]);
+    reattachment.step(greet(worker(1)), 5);
+    expect(said(reattachment.step(greet(worker(3)), 6))).toEqual(['begin 4 after 3.5 without n2']);
   });
 
   test('counts a member as dead if only a later incarnation runs', () => {
-    const takeover = begin([worker(1), worker(2, 2), worker(3)]);
-    for (const left of [worker(1), worker(3)]) takeover.step(greet(left), 5);
-    expect(said(takeover.step(greet(worker(2, 2), null), 6))).toEqual(['begin 4 after 3.5 without n2']);
+    const reattachment = begin([worker(1), worker(2, 2), worker(3)]);
+    for (const left of [worker(1), worker(3)]) reattachment.step(greet(left), 5);
+    expect(said(reattachment.step(greet(worker(2, 2), null), 6))).toEqual(['begin 4 after 3.5 without n2']);
   });
 
   test('keeps a silent member, because its app may be busy', () => {
@@ -77,7 +77,7 @@ describe('a takeover', () => {
 
   test('waits a limited time for the death of a killed process', () => {
     const [proven, unproven] = [begin([...all, worker(4)]), begin([...all, worker(4)])];
-    for (const takeover of [proven, unproven]) after(takeover, all);
+    for (const reattachment of [proven, unproven]) after(reattachment, all);
     expect(said(proven.step(died(worker(4)), greetMs + 2))).toEqual(['begin 4 after 3.5 without nobody']);
     expect(unproven.step({ kind: 'tick' }, greetMs + proofMs - 1)).toEqual([]);
     expect(said(unproven.step({ kind: 'tick' }, greetMs + proofMs))).toEqual(['begin 4 after 3.5 without nobody']);
@@ -89,8 +89,8 @@ describe('a takeover', () => {
   });
 
   test('kills a silent worker that is no member', () => {
-    const takeover = begin([...all, worker(4)]);
-    expect(after(takeover, all)).toEqual(['kill n4.1']);
+    const reattachment = begin([...all, worker(4)]);
+    expect(after(reattachment, all)).toEqual(['kill n4.1']);
   });
 
   test('kills a silent balancer only while another one holds the port', () => {
@@ -100,27 +100,30 @@ describe('a takeover', () => {
   });
 
   test("inherits a worker's view that is not on disk", () => {
-    const takeover = begin([worker(1), worker(2)]);
+    const reattachment = begin([worker(1), worker(2)]);
     const { n3: _, ...members } = newest.members;
     const later = viewOf(6, { ring: [nodeIdAt(1), nodeIdAt(2)], members });
-    expect(said(takeover.step(greet(worker(1), later), 5))).toEqual(['learned 3.6']);
-    expect(said(takeover.step(greet(worker(2)), 6))).toEqual(['begin 4 after 3.6 without nobody']);
+    expect(said(reattachment.step(greet(worker(1), later), 5))).toEqual(['learned 3.6']);
+    expect(said(reattachment.step(greet(worker(2)), 6))).toEqual(['begin 4 after 3.6 without nobody']);
   });
 
   test("takes the workers' newest view and a higher term if the disk has none", () => {
-    const takeover = new TakeoverMachine({ term: 1, newest: null, processes: [worker(1), worker(2)] }, 0);
-    expect(said(takeover.step(greet(worker(1), viewOf(4)), 5))).toEqual(['learned 3.4']);
-    expect(said(takeover.step(greet(worker(2), newest), 6))).toEqual(['learned 3.5', 'begin 4 after 3.5 without n3']);
+    const reattachment = new ReattachmentMachine({ term: 1, newest: null, processes: [worker(1), worker(2)] }, 0);
+    expect(said(reattachment.step(greet(worker(1), viewOf(4)), 5))).toEqual(['learned 3.4']);
+    expect(said(reattachment.step(greet(worker(2), newest), 6))).toEqual([
+      'learned 3.5',
+      'begin 4 after 3.5 without n3',
+    ]);
   });
 
   test('begins without a view if nobody has seen one', () => {
-    const takeover = begin([worker(1)], null);
-    expect(said(takeover.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
+    const reattachment = begin([worker(1)], null);
+    expect(said(reattachment.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
   });
 });
 
 test('spares the only worker, which may be silent because it migrates data', () => {
-  const takeover = begin([worker(1, 2), balancer(1)]);
-  takeover.step(greet(balancer(1)), 0);
-  expect(said(takeover.step({ kind: 'tick' }, greetMs))).toEqual(['begin 4 after 3.5 without n1,n2,n3']);
+  const reattachment = begin([worker(1, 2), balancer(1)]);
+  reattachment.step(greet(balancer(1)), 0);
+  expect(said(reattachment.step({ kind: 'tick' }, greetMs))).toEqual(['begin 4 after 3.5 without n1,n2,n3']);
 });

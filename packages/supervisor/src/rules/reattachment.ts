@@ -2,7 +2,7 @@ import { compareViews, failureTime, type Member, unreachable, type View, type Vi
 
 /** How long a running process has to reconnect to a new supervisor. */
 export const greetMs = failureTime(1_000);
-/** How long the takeover waits for a killed process to die before it continues anyway. */
+/** How long the reattachment waits for a killed process to die before it continues anyway. */
 export const proofMs = failureTime(1_000);
 
 /** A process of the previous supervisor that /proc shows as alive. */
@@ -14,19 +14,19 @@ export interface OrphanProcess {
 
 type ProcessRef = Pick<OrphanProcess, 'name' | 'incarnation'>;
 
-export type TakeoverEvent =
+export type ReattachmentEvent =
   /** The process has reconnected and proven that it knows the cluster's key. */
   | ({ readonly kind: 'greeted'; readonly view: View | null } & ProcessRef)
   /** The kernel has confirmed the death. */
   | ({ readonly kind: 'died' } & ProcessRef)
   | { readonly kind: 'tick' };
 
-export type TakeoverEffect =
+export type ReattachmentEffect =
   /** A process has a newer view than the disk. Save it, and send it to the processes that lack it. */
   | { readonly kind: 'learned'; readonly view: View }
   /** The process has not reconnected and is not a member. Send SIGKILL and report `died`. */
   | ({ readonly kind: 'kill' } & ProcessRef)
-  /** The takeover is complete. `dead`: members of `inherited` that have died; the first view of `term` omits them. */
+  /** The reattachment is complete. `dead`: members of `inherited` that have died; the first view of `term` omits them. */
   | {
       readonly kind: 'begin';
       readonly term: number;
@@ -34,7 +34,7 @@ export type TakeoverEffect =
       readonly dead: readonly Member[];
     };
 
-export interface TakeoverOptions {
+export interface ReattachmentOptions {
   /** The term that this supervisor has taken on disk. */
   readonly term: number;
   /** The newest view on disk, null when there is none that can be read. */
@@ -49,7 +49,7 @@ export interface TakeoverOptions {
  *
  * A silent member stays a member, because its app may only be busy. The health machine decides about it later.
  */
-export class TakeoverMachine {
+export class ReattachmentMachine {
   readonly #term: number;
   readonly #startedAt: number;
   readonly #alive = new Map<string, OrphanProcess>();
@@ -57,17 +57,17 @@ export class TakeoverMachine {
   readonly #killed = new Set<string>();
   #newest: View | null;
   #judgedAt: number | null = null;
-  /** The takeover is complete, and further events are ignored. */
+  /** The reattachment is complete, and further events are ignored. */
   #begun = false;
 
-  constructor({ term, newest, processes }: TakeoverOptions, nowMs: number) {
+  constructor({ term, newest, processes }: ReattachmentOptions, nowMs: number) {
     this.#term = term;
     this.#newest = newest;
     this.#startedAt = nowMs;
     for (const left of processes) this.#alive.set(nameOf(left), left);
   }
 
-  step(event: TakeoverEvent, nowMs: number): readonly TakeoverEffect[] {
+  step(event: ReattachmentEvent, nowMs: number): readonly ReattachmentEffect[] {
     if (this.#begun) return [];
     switch (event.kind) {
       case 'greeted':
@@ -82,16 +82,16 @@ export class TakeoverMachine {
     }
   }
 
-  #greet(event: TakeoverEvent & { readonly kind: 'greeted' }): readonly TakeoverEffect[] {
+  #greet(event: ReattachmentEvent & { readonly kind: 'greeted' }): readonly ReattachmentEffect[] {
     this.#greeted.add(nameOf(event));
     if (event.view === null || !isNewer(event.view, this.#newest)) return [];
     this.#newest = event.view;
     return [{ kind: 'learned', view: event.view }];
   }
 
-  #judge(nowMs: number): readonly TakeoverEffect[] {
+  #judge(nowMs: number): readonly ReattachmentEffect[] {
     const silent = [...this.#alive.values()].filter((left) => !this.#greeted.has(nameOf(left)));
-    const effects: TakeoverEffect[] = [];
+    const effects: ReattachmentEffect[] = [];
     if (this.#judgedAt === null) {
       if (silent.length > 0 && nowMs - this.#startedAt < greetMs) return [];
       this.#judgedAt = nowMs;

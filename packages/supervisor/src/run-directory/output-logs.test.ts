@@ -116,7 +116,7 @@ test('lists the logs of a run directory in order, without rotated copies', () =>
   expect(listLogs(join(runDir, 'nowhere'))).toEqual([]);
 });
 
-test('gives each line the time of its write, also after a takeover and a rotation', () => {
+test('gives each line the time of its write, also after a reattachment and a rotation', () => {
   const write = (text: string, seconds: number, flag = 'a'): void => {
     writeFileSync(path, text, { flag });
     utimesSync(path, seconds, seconds);

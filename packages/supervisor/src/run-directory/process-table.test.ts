@@ -5,7 +5,7 @@ import { startTimeOf } from '@limpet/system';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessTable, readTable } from './process-table.ts';
 
-test('keeps restarts and uptime across a takeover, and starts a reused name at zero', () => {
+test('keeps restarts and uptime across a reattachment, and starts a reused name at zero', () => {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-table-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'processes.json');

@@ -18,7 +18,7 @@ export interface ClusterEngineOptions {
   readonly calls: PrimaryCalls;
   readonly absoluteMs: number;
   /** Called for a session that a repository does not have. Resolves with true if it may have it now. */
-  readonly takeOver?: (id: SessionId) => Promise<boolean>;
+  readonly moveIn?: (id: SessionId) => Promise<boolean>;
 }
 
 /** A copy of a session that another worker serves. */
@@ -67,9 +67,9 @@ export class ClusterEngine implements Engine {
     if (this.#log?.isHandedOver(id, request)) this.#local.close(id, request);
     const handle = this.#local.open(...args);
     if (!(handle instanceof Promise)) return handle;
-    const { takeOver } = this.#options;
-    if (takeOver !== undefined)
-      return handle.then(async (found) => found ?? ((await takeOver(id)) ? this.#local.open(...args) : null));
+    const { moveIn } = this.#options;
+    if (moveIn !== undefined)
+      return handle.then(async (found) => found ?? ((await moveIn(id)) ? this.#local.open(...args) : null));
     return handle.catch((error: unknown) => {
       if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') return openRemote();
       throw error;

@@ -28,7 +28,7 @@ type FormerStore = NonNullable<RepositoryEngine['former']>;
 export interface FormerSessionsOptions {
   readonly repository: RepositoryEngine;
   readonly former: FormerStore;
-  /** Those of the adopted store, with an engine that does not call `takeOver`. */
+  /** Those of the adopted store, with an engine that does not call `moveIn`. */
   readonly rules: StoreRules;
   readonly identity: StoreIdentity;
   /** Limpet's own sessions of the store. */
@@ -50,7 +50,7 @@ export class FormerSessions implements SessionCalls {
   /** It has a digest of the store, so that no other store opens these sessions. */
   readonly #idStart: string;
   readonly #keys = new Map<SessionId, string>();
-  /** The ids that the app has destroyed, until `takeOver` has looked for them. */
+  /** The ids that the app has destroyed, until `moveIn` has looked for them. */
   readonly #ending = new Set<string>();
 
   constructor(options: FormerSessionsOptions) {
@@ -113,7 +113,7 @@ export class FormerSessions implements SessionCalls {
         callback,
         (found) => (found === null ? this.#sessions.get(sid, callback) : callback(null, found.session)),
       );
-    // `takeOver` moves the session, unless Limpet learns meanwhile that the keys are shared.
+    // `moveIn` moves the session, unless Limpet learns meanwhile that the keys are shared.
     else
       this.#sessions.get(sid, callback, () =>
         this.#isCached(sid) || this.#use === 'move' ? null : this.#readKey(sid),
@@ -244,7 +244,7 @@ export class FormerSessions implements SessionCalls {
   }
 
   /** For a session that Limpet does not have. Resolves with true if it has moved one from connect-redis' key. */
-  async takeOver(id: SessionId): Promise<boolean> {
+  async moveIn(id: SessionId): Promise<boolean> {
     const sid = this.#keys.get(id);
     if (sid === undefined || !this.#mayHave(sid)) return false;
     await this.#former.decided;

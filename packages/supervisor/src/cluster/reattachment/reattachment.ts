@@ -2,7 +2,7 @@ import { hasMember, LimpetError, messageOf, parseNodeId, type View } from '@limp
 import type { ControlMessage, ControlPeer, Hello } from '../../base/control-server.ts';
 import { defer } from '../../base/waiting.ts';
 import { RunningChild, stopProcesses } from '../../processes/running-child.ts';
-import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../../rules/reattachment.ts';
+import { type ReattachmentEffect, type ReattachmentEvent, ReattachmentMachine } from '../../rules/reattachment.ts';
 import type { OrphanedCluster } from '../../run-directory/find-orphans.ts';
 import { isRole, type ProcessEntry } from '../../run-directory/process-table.ts';
 import { readCurrent, writeCurrent } from '../../session-log/log-folder.ts';
@@ -11,15 +11,15 @@ import type { ClusterWith } from '../context.ts';
 import { type FailoverContext, failOverUnsupervised } from '../failover.ts';
 import { controlHandlers, type MessageContext, rejectUntracked } from '../messages.ts';
 
-type TakeoverContext = FailoverContext & MessageContext & ClusterWith<'history' | 'term'>;
+type ReattachmentContext = FailoverContext & MessageContext & ClusterWith<'history' | 'term'>;
 
 const tickMs = 10;
 
 /** The state of an earlier supervisor's cluster, after the handshakes. */
-export interface Takeover extends Extract<TakeoverEffect, { readonly kind: 'begin' }> {
+export interface Reattachment extends Extract<ReattachmentEffect, { readonly kind: 'begin' }> {
   /** All living processes. */
   readonly processes: ReadonlyMap<string, RunningChild>;
-  /** The admitted links with their hellos, and the queued queries of commands. Both keep growing until the takeover is applied. */
+  /** The admitted links with their hellos, and the queued queries of commands. Both keep growing until the reattachment is applied. */
   readonly greeted: ReadonlyMap<ControlPeer, Hello>;
   readonly queries: readonly (readonly [ControlPeer, ControlMessage])[];
 }
@@ -29,16 +29,16 @@ export interface Takeover extends Extract<TakeoverEffect, { readonly kind: 'begi
  * two seconds; the control links stay open, and no welcome has been sent yet. Rejects with LIMPET_OTHER_KEYS when a process has other
  * keys: then nothing has been changed.
  */
-export async function meetOrphans(cluster: TakeoverContext, orphans: OrphanedCluster): Promise<Takeover> {
+export async function meetOrphans(cluster: ReattachmentContext, orphans: OrphanedCluster): Promise<Reattachment> {
   const { environment, history, term } = cluster;
   const inherited = orphans.living.flatMap((entry) => RunningChild.inherit(environment, entry) ?? []);
   const processes = new Map(inherited.map((running) => [addressOf(running.entry), running]));
   const greeted = new Map<ControlPeer, Hello>();
   const queries: (readonly [ControlPeer, ControlMessage])[] = [];
-  const outcome = defer<Takeover>();
+  const outcome = defer<Reattachment>();
   const entries = inherited.flatMap(({ entry: { role, ...entry } }) => (isRole(role) ? { ...entry, role } : []));
-  const machine = new TakeoverMachine({ term, newest: history.newest, processes: entries }, performance.now());
-  const step = (event: TakeoverEvent): void => {
+  const machine = new ReattachmentMachine({ term, newest: history.newest, processes: entries }, performance.now());
+  const step = (event: ReattachmentEvent): void => {
     for (const effect of machine.step(event, performance.now())) {
       if (effect.kind === 'learned') history.learn(effect.view);
       else if (effect.kind === 'begin') outcome.resolve({ ...effect, processes, greeted, queries });
@@ -84,9 +84,9 @@ export async function meetOrphans(cluster: TakeoverContext, orphans: OrphanedClu
  * Registers the inherited processes, sends them the views that they missed, and publishes this supervisor's first view. This is synchronous,
  * so no other message comes in between.
  */
-export function applyTakeover(cluster: TakeoverContext, takeover: Takeover): void {
+export function applyReattachment(cluster: ReattachmentContext, reattachment: Reattachment): void {
   const { workers, balancers, emit } = cluster;
-  const { term, inherited: view } = takeover;
+  const { term, inherited: view } = reattachment;
   const handlers = controlHandlers(cluster);
   cluster.control.handlers = handlers;
   for (const version of cluster.desired.now.versions) cluster.environment.variables.inherit(version);
@@ -94,11 +94,11 @@ export function applyTakeover(cluster: TakeoverContext, takeover: Takeover): voi
   // Of two processes with the same name, the member is kept, or else the newer one.
   const rankOf = ({ entry: { name, incarnation } }: RunningChild): number =>
     view?.members[name]?.incarnation === incarnation ? Number.MAX_SAFE_INTEGER : incarnation;
-  for (const running of [...takeover.processes.values()].sort((a, b) => rankOf(b) - rankOf(a))) {
+  for (const running of [...reattachment.processes.values()].sort((a, b) => rankOf(b) - rankOf(a))) {
     register(cluster, running, view);
   }
-  for (const [peer, hello] of takeover.greeted) handlers.admit(hello, peer);
-  const reports = view === null ? [] : failOverUnsupervised(cluster, takeover.dead);
+  for (const [peer, hello] of reattachment.greeted) handlers.admit(hello, peer);
+  const reports = view === null ? [] : failOverUnsupervised(cluster, reattachment.dead);
   emit({
     kind: 'adopted',
     term,
@@ -107,7 +107,7 @@ export function applyTakeover(cluster: TakeoverContext, takeover: Takeover): voi
     differences: cluster.inheritance?.differences ?? [],
   });
   for (const report of reports) emit({ kind: 'died', report });
-  for (const [peer, message] of takeover.queries) handlers.message(peer, message);
+  for (const [peer, message] of reattachment.queries) handlers.message(peer, message);
   void cluster.port.hold();
   void stopProcesses(cluster.environment, balancers.surplus, cluster.options.stopMs);
   cluster.operations.step({ kind: 'resume' });
@@ -119,7 +119,7 @@ export function applyTakeover(cluster: TakeoverContext, takeover: Takeover): voi
 }
 
 function register(
-  { operations, state, workers, balancers, port, health, versionTotals }: TakeoverContext,
+  { operations, state, workers, balancers, port, health, versionTotals }: ReattachmentContext,
   running: RunningChild,
   view: View | null,
 ): void {
@@ -141,7 +141,7 @@ function register(
 }
 
 /** Records this supervisor and its options with the log. */
-function claimSessionLog({ run, sessionLog, warn }: TakeoverContext): void {
+function claimSessionLog({ run, sessionLog, warn }: ReattachmentContext): void {
   if (sessionLog === null) return;
   try {
     if (readCurrent(run) !== sessionLog.path) writeCurrent(run, sessionLog.path);

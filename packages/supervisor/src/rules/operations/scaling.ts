@@ -116,7 +116,7 @@ export function setNodes(step: OperationStep, change: Pick<DesiredState, 'versio
   const added = nodes.filter((node) => !nodesOf(desired.now).includes(node));
   desired.change({ drained, ...change });
   stepMembership(step, { kind: 'want', nodes });
-  // After a takeover, an earlier node of that name may count as drained.
+  // After a reattachment, an earlier node of that name may count as drained.
   for (const node of added) returnToRing(step, node);
   for (const node of nodes) if (desired.wants(node)) queueStart(step, addNode(step, node));
   for (const slot of state.slots.filter(({ id }) => !nodes.includes(id))) releaseNode(step, slot);
