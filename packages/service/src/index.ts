@@ -26,6 +26,7 @@ export {
   userOf,
   workingFolderOf,
 } from './records/installed-services.ts';
+export { formatLastBackup, type LastBackup, readLastBackup } from './records/last-backup.ts';
 export { appFolderOf, commitOf } from './releases/release-record.ts';
 export { findWritablePaths } from './releases/writable-paths.ts';
 export { addressesOfSocket } from './systemd/ports.ts';
