@@ -109,7 +109,10 @@ async function pass(): Promise<void> {
 }
 
 /** The cluster's settings, without those that lead to an upstream or a file, or that could refuse a request. */
-function isolate({ staticPlans, redirect, versions, lastView, ticketKey, ...real }: Welcome, macKey: Buffer): Welcome {
+function isolate(
+  { staticPlans, redirect, versions, lastView, ticketKey, maintenanceSecret, ...real }: Welcome,
+  macKey: Buffer,
+): Welcome {
   return {
     ...real,
     macKeys: [macKey],

@@ -30,6 +30,7 @@ import { drain } from './commands/drain.ts';
 import { drill } from './commands/drill.ts';
 import { kill } from './commands/kill.ts';
 import { logs } from './commands/logs.ts';
+import { maintenance } from './commands/maintenance.ts';
 import { move } from './commands/move.ts';
 import { pause } from './commands/pause.ts';
 import { receive } from './commands/receive.ts';
@@ -56,7 +57,7 @@ import { assertPlatform } from './start/plan-start.ts';
 import { listServices } from './steps/service-list.ts';
 
 export const commandGroups: CommandGroups = {
-  'Run an app': [start, stop, restart, reload, run, upgrade, check, service],
+  'Run an app': [start, stop, restart, reload, maintenance, run, upgrade, check, service],
   'Deploy a version': [deploy, rollback, canary, receive],
   'See what happens': [status, top, dashboard, logs, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],

@@ -9,7 +9,7 @@ import { apiPost, token, wasTokenRefused } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
 import type { LiveState } from './live/stream.ts';
 import { AppMemory } from './panels/app-memory.tsx';
-import { LostLink, NoCluster, NoNode, RefusedToken } from './panels/disconnected.tsx';
+import { LostLink, MaintenanceNotice, NoCluster, NoNode, RefusedToken } from './panels/disconnected.tsx';
 import { FailoverPanel } from './panels/failover.tsx';
 import { HeadroomPanel } from './panels/headroom.tsx';
 import { MapPanel } from './panels/map-panel.tsx';
@@ -56,6 +56,7 @@ export function Page({ live }: { live: LiveState }) {
         <LostLink at={snapshot.at} hasStopped={snapshot.status.stopping === true} />
       )}
       <main class={link === 'lost' ? 'old' : undefined}>
+        {snapshot?.status.maintenance && <MaintenanceNotice sinceMs={snapshot.status.maintenance.sinceMs} />}
         {snapshot !== null && wasTokenRefused() && <RefusedToken runDir={snapshot.status.runDir} />}
         {refusal !== null && (
           <p class="card warning refusal" role="alert">

@@ -8,6 +8,7 @@ export { planRunLaunch } from './client/plan-run-launch.ts';
 export { refuseWaiting } from './client/refuse-waiting.ts';
 export { requestNode } from './client/request-node.ts';
 export { stopOrphans } from './client/stop-orphans.ts';
+export { switchMaintenance } from './client/switch-maintenance.ts';
 export { describeUnsupervised, type UnsupervisedStatus } from './client/unsupervised-status.ts';
 export { signedUrl } from './cluster/admin/token.ts';
 export { inheritOptions } from './cluster/prepare.ts';

@@ -386,7 +386,10 @@ class ClientConnection {
 const switchLane = (connection: ClientConnection): void => runGuarded(connection.socket, () => connection.switchLane());
 
 /** False: the balancer responds itself, which only the careful lane does. */
-function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: BalancerSettings): boolean {
-  if (ownRouteOf(head, healthPath) !== null) return false;
+function isForwarded(
+  { head, bodyBytes }: PlainHead,
+  { healthPath, clientLimits, maintenance }: BalancerSettings,
+): boolean {
+  if (maintenance !== null || ownRouteOf(head, healthPath) !== null) return false;
   return clientLimits.bodyBytes === 0 || bodyBytes <= clientLimits.bodyBytes;
 }

@@ -134,10 +134,13 @@ const errorTexts: { readonly [code in ErrorCode]?: VisitorText } = {
 /** These replace the heading of the outcome, and keep its advice. */
 const headings: { readonly [code in ErrorCode]?: string } = {
   LIMPET_NO_ANSWER: 'This site took too long to respond',
+  LIMPET_MAINTENANCE: 'This site is closed for maintenance',
   LIMPET_REFUSED: 'This page is not available right now',
 };
 
-function describeOutcome({ outcome, method = '' }: PageOptions): VisitorText {
+function describeOutcome(code: ErrorCode, { outcome, method = '' }: PageOptions): VisitorText {
+  if (code === 'LIMPET_MAINTENANCE')
+    return [tryAgain[0], `${isSafe(method) ? '' : 'Your last step was not carried out. '}Please come back later.`];
   if (outcome === undefined) return tryAgain;
   return isSafe(method) ? (readingTexts[outcome] ?? notShown) : outcomeTexts[outcome];
 }
@@ -150,7 +153,7 @@ function formatHtml({ code, message }: LimpetError, status: number, options: Pag
   const { outcome } = options;
   const isServerFault = status >= 500 || outcome === 'gone' || outcome === 'overtaken' || outcome === 'running';
   const general: VisitorText = isServerFault
-    ? describeOutcome(options)
+    ? describeOutcome(code, options)
     : ['This site cannot accept your request', `The reason: ${message}.`];
   const [heading, advice] = errorTexts[code] ?? [headings[code] ?? general[0], general[1]];
   // A link, never a form or a reload: following it repeats nothing.

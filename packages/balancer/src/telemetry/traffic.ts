@@ -73,6 +73,11 @@ export class Traffic {
     counts.counters.failovers += route.attempts.failovers;
   }
 
+  /** Takes the place of `record`, because such a 503 is no failure of the site. */
+  countMaintenanceRefusal(): void {
+    this.#counterOf(null).counters.maintenanceRefusals += 1;
+  }
+
   countException(): void {
     this.#counterOf(null).counters.exceptions += 1;
   }

@@ -4,6 +4,7 @@ import { TLSSocket } from 'node:tls';
 import { endAfter } from '../connection/exceptions.ts';
 import { pageWithHeaders } from '../http/configured-headers.ts';
 import { sendPage } from '../http/downstream.ts';
+import { PrivateDownstream } from '../http/maintenance.ts';
 import { type Page, renderPage } from '../http/page.ts';
 import { emptyBody } from '../http/request-body.ts';
 import { buildRequestHead, type RequestHead, rawHeadOf } from '../http/request-head.ts';
@@ -65,6 +66,9 @@ function decideUpgrade({ cluster, tunnels, refusals }: BalancerContext, request:
   }
   // Answered by this process, with or without the upgrade.
   if (ownRouteOf(head, settings.healthPath) !== null) return { kind: 'plain' };
+  // In maintenance mode, a visitor gets the same response as to any other request.
+  const admitted = settings.maintenance === null ? head : settings.maintenance.admit(head);
+  if (admitted === null) return { kind: 'plain' };
   // HTTP/1.0 has no upgrades: what looks like one is ignored (RFC 9110 §7.8).
   if (request.httpVersion === '1.0') return { kind: 'plain' };
   if (!head.upgrade.includes('websocket') || head.upgrade.includes('h2c')) return { kind: 'plain' };
@@ -76,7 +80,7 @@ function decideUpgrade({ cluster, tunnels, refusals }: BalancerContext, request:
     return { kind: 'page', page: renderPage('LIMPET_WEBSOCKET_VERSION', { accept }) };
   }
   if (tunnels.isFull) return { kind: 'page', page: renderPage('LIMPET_OVERLOADED', busy) };
-  return { kind: 'forward', head };
+  return { kind: 'forward', head: admitted };
 }
 
 async function forwardUpgrade(
@@ -88,7 +92,8 @@ async function forwardUpgrade(
   const releaseTunnel = context.tunnels.tryAcquire();
   let releaseConnection: (() => void) | null = null;
   let isOpen = false;
-  const request = new ProxyRequest(context, head, emptyBody, client.down, () => {
+  const down = context.cluster.settings?.maintenance ? new PrivateDownstream(client.down) : client.down;
+  const request = new ProxyRequest(context, head, emptyBody, down, () => {
     releaseTunnel?.();
     releaseConnection?.();
     if (!isOpen) record(client.down, request);

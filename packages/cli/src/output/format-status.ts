@@ -38,6 +38,7 @@ export interface ShownStatus
     | 'lastDeploy'
     | 'refusals'
     | 'upgrade'
+    | 'maintenance'
     | 'jobs'
   > {
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
@@ -77,6 +78,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
   const isCounted = status.settled && explainUncounted(status) === null;
   const columns = nodes.some(({ queue }) => queue !== undefined) ? [...head, 'queued', 'refused'] : head;
   return [
+    ...formatMaintenance(status),
     ...(status.admin.url.includes('#')
       ? [`app ${url}`, `admin ${status.admin.url}`]
       : [`app ${url}   admin ${status.admin.url} (with the token: limpet dashboard)`]),
@@ -120,6 +122,15 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...(status.restartAdvice ?? []),
     ...status.appMemory,
     ...formatPools(status.pools),
+  ];
+}
+
+function formatMaintenance({ maintenance }: ShownStatus): readonly string[] {
+  if (maintenance === undefined) return [];
+  return [
+    maintenance.sinceMs === null
+      ? 'MAINTENANCE: everybody gets 503, because its record cannot be read. limpet maintenance on makes a new link, and limpet maintenance off opens the site'
+      : `MAINTENANCE for ${formatAge(Date.now() - maintenance.sinceMs)}: visitors get 503. limpet maintenance off opens the site`,
   ];
 }
 

@@ -32,6 +32,8 @@ interface ListedService {
   /** Of its nodes and jobs. */
   readonly memoryBytes: number | null;
   readonly warning: string | null;
+  /** Present if the running service has reported maintenance mode. */
+  readonly maintenance?: true;
 }
 
 const states: Readonly<Record<string, ListedService['state']>> = {
@@ -55,10 +57,10 @@ export async function listServices(call: Invocation): Promise<0> {
   ]);
 }
 
-const cellsOf = ({ name, address, state, nodes, jobs, memoryBytes }: ListedService): readonly string[] => [
+const cellsOf = ({ name, address, state, nodes, jobs, memoryBytes, maintenance }: ListedService): readonly string[] => [
   name,
   address ?? '-',
-  state,
+  maintenance ? 'maintenance' : state,
   nodes === null ? '-' : nodes.alive === nodes.total ? String(nodes.total) : `${nodes.alive} of ${nodes.total}`,
   String(jobs ?? '-'),
   memoryBytes ? `${Math.round(memoryBytes / 1024 ** 2)} MiB` : '-',
@@ -87,7 +89,10 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
 
 const withoutLabel = (line: string): string => line.replace(/^warning: /, '');
 
-function summarize(status: Status, advice = ''): Pick<ListedService, 'nodes' | 'jobs' | 'memoryBytes' | 'warning'> {
+function summarize(
+  status: Status,
+  advice = '',
+): Pick<ListedService, 'nodes' | 'jobs' | 'memoryBytes' | 'warning' | 'maintenance'> {
   const { nodes, jobs = [], appSessions, appMemory } = status;
   const warnings = [
     ...nodes.flatMap(formatReason),
@@ -99,6 +104,7 @@ function summarize(status: Status, advice = ''): Pick<ListedService, 'nodes' | '
   return {
     nodes: { alive: nodes.filter(({ health }) => health === 'alive').length, total: nodes.length },
     jobs: jobs.length,
+    ...(status.maintenance && { maintenance: true }),
     memoryBytes: [...nodes, ...jobs].reduce((sum, { memoryBytes }) => sum + Number(memoryBytes), 0),
     warning: withoutLabel(warnings.find(Boolean) ?? '') || null,
   };

@@ -209,6 +209,12 @@ export const errorTable = {
     status: 503,
     text: 'no node is ready for this request; nothing was executed',
   },
+  LIMPET_MAINTENANCE: {
+    fault: 'operator',
+    retryable: true,
+    status: 503,
+    text: 'the site is closed for maintenance; nothing was executed',
+  },
   LIMPET_OVERLOADED: {
     fault: 'cluster',
     retryable: true,
@@ -390,6 +396,12 @@ export const errorTable = {
     retryable: false,
     status: 400,
     text: 'the cluster did not carry out the command: {why}',
+  },
+  LIMPET_MAINTENANCE_PENDING: {
+    fault: 'cluster',
+    retryable: true,
+    status: null,
+    text: 'maintenance is recorded as {mode}, but that may not apply to visitors yet: {why}. Then run `limpet maintenance {mode}` again',
   },
   LIMPET_ENV_CLOSED: {
     fault: 'operator',

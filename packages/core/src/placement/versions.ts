@@ -57,6 +57,9 @@ export function chooseVersion(
 /** The path prefix of pin links on the public port. A pin link moves the user who follows it, sessions included. */
 export const pinLinkPath = '/.limpet/to/';
 
+/** What precedes the secret in the link of `limpet maintenance on`. No app gets a path of pin links, and no access log gets a query. */
+export const maintenanceLinkPath = `${pinLinkPath}site?key=`;
+
 /** Where a link leads. `home`: back to the user's normal placement. */
 export type PinTarget =
   { readonly kind: 'version' | 'node' | 'upstream'; readonly name: string } | { readonly kind: 'home' };

@@ -75,6 +75,11 @@ export const requestMetrics = {
     advice:
       'They were refused during an overload, or no node accepted them in time. Their users may believe that the requests succeeded.',
   },
+  maintenanceRefusals: {
+    name: 'limpet_maintenance_refusals_total',
+    help: 'Requests that were refused because maintenance mode was on.',
+    advice: 'No other metric counts them, so they trigger no alert.',
+  },
   retries: {
     name: 'limpet_retries_total',
     help: 'Attempts beyond the first one.',
@@ -165,7 +170,8 @@ export const addCounts = <Table extends MetricTable>(
   other: Counts<Table>,
 ): Counts<Table> =>
   mapValues(table, (_, key) => {
-    const [a, b] = [one[key], other[key]] as [number, number] | [Distribution, Distribution];
+    // During an upgrade, the old processes do not report a new counter.
+    const [a, b] = [one[key] ?? 0, other[key] ?? 0] as [number, number] | [Distribution, Distribution];
     return typeof a === 'number' ? a + Number(b) : addDistributions(a, b as Distribution);
   });
 

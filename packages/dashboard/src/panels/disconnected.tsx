@@ -1,6 +1,6 @@
 import type { Status } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
-import { countOf, formatTime } from '../style/format.ts';
+import { countOf, formatDuration, formatTime } from '../style/format.ts';
 import { explainOutage } from './summary.ts';
 
 /** Shown until the first snapshot arrives. */
@@ -37,6 +37,26 @@ export function RefusedToken({ runDir }: { runDir: string }) {
     <p class="card warning refusal" role="alert">
       This tab's token is not that of this cluster, so you are signed out. Open the address that{' '}
       <code>limpet dashboard</code> prints, or sign in with the token in <code>{runDir}/admin-token</code>.
+    </p>
+  );
+}
+
+/** `sinceMs` is null if the record of the mode cannot be read. */
+export function MaintenanceNotice({ sinceMs }: { sinceMs: number | null }) {
+  return (
+    <p class="card warning refusal" role="status">
+      {sinceMs === null ? (
+        <>
+          <strong>Maintenance mode is on, and its record cannot be read.</strong> Everybody gets 503.{' '}
+          <code>limpet maintenance on</code> makes a new link for you
+        </>
+      ) : (
+        <>
+          <strong>Maintenance mode has been on for {formatDuration(Math.max(0, Date.now() - sinceMs))}.</strong>{' '}
+          Visitors get 503. <code>limpet maintenance on</code> shows your link
+        </>
+      )}
+      , and <code>limpet maintenance off</code> opens the site.
     </p>
   );
 }

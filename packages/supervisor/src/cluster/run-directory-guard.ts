@@ -39,9 +39,15 @@ export class RunDirectoryGuard {
     const { run } = environment;
     const records = [run.views, run.desiredState, run.drains, run.weights, run.options, run.processes, run.sessionLog];
     // `cluster` is restored last, because commands take it to mean that the rest exists.
-    this.#files = [run.keys, run.adminToken, ...records, run.jobs, run.cluster];
+    this.#files = [run.keys, run.adminToken, ...records, run.jobs, run.maintenance, run.cluster];
     this.#folder = inodeOf(environment.run.path);
     this.#stopChecks = environment.pace.every(checkMs, () => this.#check());
+  }
+
+  /** For a file that was changed or deleted on purpose. */
+  refresh(path: string): void {
+    this.#copies.delete(path);
+    this.#remember(path);
   }
 
   /** Call before the cluster deletes its own files. */
