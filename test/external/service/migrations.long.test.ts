@@ -167,7 +167,7 @@ describe('a push with --migrate', () => {
 
   test('says that the database stays migrated if the deploy fails, or is taken back', async () => {
     const output = await app.push(`${change('b')}\necho 'raise Exception()' >>books/wsgi.py`);
-    expect(output).toMatch(/stays migrated.*Nothing was deployed/s);
+    expect(output).toMatch(/Nothing was deployed.*stays migrated/s);
     expect(await app.get('/')).toBe('a: a b');
     await app.push(`${change('c')}\ncp /srv/books/books/wsgi.py books/`);
     expect(await app.run('limpet rollback --previous')).toContain('The database stays migrated');
