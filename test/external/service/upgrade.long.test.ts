@@ -54,11 +54,16 @@ describe('a site with --domain', () => {
     const flags =
       '--domain chat.test --preset production --admin-port 8091 --nodes 2 --drain-time 2s --stop-timeout 5m';
     await chat.run(`${acceptTerms}\nnpx limpet service install app.mjs ${flags}\n${installNew}`);
+    // The later tests need the ports, and the machine's only service.
+    onTestFinished(async () => void (await chat.run('limpet service uninstall')));
     expect(await host.run('limpet status')).toContain(`To change to Limpet ${version}, run: limpet upgrade`);
 
     const browser = await launchChromium(host, 'chat');
     onTestFinished(() => browser.close());
     const page = await browser.newPage();
+    // A page is not told why its request has failed.
+    const failures: unknown[] = [];
+    page.on('requestfailed', (request) => request.method() === 'PUT' && failures.push(request.failure()));
     await page.goto('https://chat.test/');
     await page.fill('[name=user]', 'ann');
     await Promise.all([page.waitForEvent('load'), page.click('#in')]);
@@ -87,6 +92,7 @@ describe('a site with --domain', () => {
     } finally {
       await Promise.all([host.run('touch /run/over'), page.evaluate('isOver = true')]);
     }
+    expect(failures).toEqual([]);
     expect(await slow).toMatch(/^undefined 1 /);
     for (const [user, answers] of Object.entries({ ann: await clicks, bob: (await curls).split('\n') })) {
       expect(answers.length).toBeGreaterThan(10);
@@ -100,7 +106,6 @@ describe('a site with --domain', () => {
     await waitUntil(hearsNewWorker, { every: 200, what: 'the event stream and the WebSocket to reconnect' });
     expect(await host.run('limpet status')).toMatch(/^(?!.*(?:warning|died)).*the upgrade from .* is complete/s);
     await renew(host, 'chat');
-    await chat.run('limpet service uninstall');
   });
 });
 
