@@ -45,7 +45,7 @@ const groups = {
   https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'redirectFrom', 'http2', 'tlsCiphers'],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol', 'behindFront'],
   files: ['static', 'spa', 'immutable', 'publish'],
-  load: ['balancers', 'rebalance', 'compress', 'lane'],
+  load: ['balancers', 'rebalance', 'compress', 'lane', 'sleepAfter'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],
   clientLimits: restOf(clientLimitOptions),
   sessionLimits: restOf(sessionLimitOptions),

@@ -36,6 +36,13 @@ export function countRunning(work: BalancerWork): number {
   return running > 0 ? running : (listener?.countDownloads() ?? 0);
 }
 
+/** For `--sleep-after`. A connection counts even if it has sent nothing, because its request may be on the way. */
+export function readIdleness(work: BalancerWork): { readonly ms: number; readonly connections: number } {
+  const { listener, upstreams, context } = work;
+  const isUsed = upstreams.inFlightTotal + context.pools.inFlight + (listener?.openResponses ?? 0) > 0;
+  return { ms: isUsed ? 0 : performance.now() - context.traffic.lastEndMs, connections: listener?.allConnections ?? 0 };
+}
+
 /**
  * Closes the ports, and lets the running requests finish within `graceMs`. `onDone` gets the number of those that have not. `cutsPolls`:
  * the polls of socket.io are cut, as event streams are.

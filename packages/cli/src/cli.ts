@@ -6,13 +6,12 @@ import { clientOptions, connect, knownFlags, serviceFlag, usageError } from '@li
 import { adviseCommand, adviseWord } from '@limpet/cli-base/line/other-spellings';
 import { formatError, openScreen, printableLines, type Screen } from '@limpet/cli-base/terminal/screen';
 import { count } from '@limpet/cli-base/terminal/units';
-import { attempt, type ErrorCode, LimpetError } from '@limpet/core';
+import { type ErrorCode, LimpetError } from '@limpet/core';
 import {
   becomeUser,
   findAppTarget,
   findCheckTarget,
   findClusterTarget,
-  readServices,
   runAsUser,
   searchCluster,
   type Target,
@@ -55,6 +54,7 @@ import { type CommandGroups, formatCommandHelp, formatHelp } from './output/help
 import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
 import { listServices } from './steps/service-list.ts';
+import { adviseForService, wakeFor } from './steps/sleep.ts';
 
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, maintenance, run, upgrade, check, service],
@@ -139,6 +139,7 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<numb
   if (call.words.length < call.command.words[0] && call.command.wordName.startsWith('a node'))
     await refuseWithNodes(call.command, placed);
   screen.progress(`limpet ${name} is working`);
+  using _awake = call.command.options === clientOptions ? await wakeFor(name, placed) : null;
   return await call.command.run(placed);
 }
 
@@ -221,12 +222,4 @@ function report(error: unknown, asJson: boolean, screen: Screen): ExitCode {
   if (asJson) screen.out(JSON.stringify({ error: { code, message } }));
   else screen.err('', formatError(error, screen));
   return exitCodeOf(code);
-}
-
-/** `limpet start` would run a second cluster beside the service's socket, as the wrong user. */
-function adviseForService(error: LimpetError): void {
-  if (error.code !== 'LIMPET_NO_CLUSTER') return;
-  const name = attempt(readServices, []).find(({ runDir }) => runDir === error.detail.dir)?.name;
-  if (name !== undefined)
-    error.message = `the service ${name} is not running: start it with \`systemctl start ${name}\`, or see \`journalctl -u ${name}\``;
 }

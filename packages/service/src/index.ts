@@ -30,7 +30,8 @@ export { formatLastBackup, type LastBackup, readLastBackup } from './records/las
 export { appFolderOf, commitOf } from './releases/release-record.ts';
 export { findWritablePaths } from './releases/writable-paths.ts';
 export { addressesOfSocket } from './systemd/ports.ts';
-export { filesOf, frontUnit, type ServicePlan } from './systemd/service-files.ts';
+export { filesOf, frontUnit, type ServicePlan, sleepExitCode } from './systemd/service-files.ts';
+export { asleepSince, keepAwake, readSleepPhase, waitWhile, wake } from './systemd/sleep.ts';
 export { findUnitObstacle, formatUpgradeByRestart } from './systemd/unit-checks.ts';
 export { readUnitVariables, rootsFilesVariable } from './systemd/unit-variables.ts';
 export { findAppTarget, findCheckTarget, findClusterTarget, searchCluster, type Target } from './target/find-target.ts';

@@ -31,6 +31,7 @@ export { withOneScan } from './process-scan.ts';
 export { watchQuietLag } from './quiet-lag.ts';
 export { availableProcessors, isOutOfFiles, memoryLimitOf, readOpenFilesMax, watchUsage } from './resources.ts';
 export { createMark, ShellCommand } from './shell-command.ts';
+export { hasSleepLock, takeSleepLock } from './sleep-locks.ts';
 export { parseTcpTable, readTcpSockets, type TcpSocket } from './tcp-table.ts';
 export { lowerHelperPriority } from './thread-priority.ts';
 export { describeUntrusted, findUntrusted } from './trusted-path.ts';

@@ -51,15 +51,18 @@ class NodeCounter {
 /** This balancer's request counters since its start. */
 export class Traffic {
   readonly #byNode = new Map<string | null, NodeCounter>();
+  /** When the last request or WebSocket has ended, or else when the balancer began. */
+  lastEndMs = performance.now();
 
   /**
    * Call it once for each request, when its response is over. `beganMs` is when the request's head was complete. `route` is null if the
    * balancer has responded without asking a node.
    */
   record(lane: ParserKind, { status, sinceMs }: ResponseStats, route: RouteSummary | null, beganMs: number): void {
+    this.lastEndMs = performance.now();
     // A version is judged by the requests of its nodes.
     const counts = this.#counterOf(route === null || route.isAssetLookup ? null : route.attempts.node);
-    if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
+    if (status === 0) counts.record(lane, unanswered, this.lastEndMs - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null) return;
     // A quiet cluster's report may span ten seconds, in which a short outage would look like errors among served requests.

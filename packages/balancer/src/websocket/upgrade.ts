@@ -96,7 +96,8 @@ async function forwardUpgrade(
   const request = new ProxyRequest(context, head, emptyBody, down, () => {
     releaseTunnel?.();
     releaseConnection?.();
-    if (!isOpen) record(client.down, request);
+    if (isOpen) context.traffic.lastEndMs = performance.now();
+    else record(client.down, request);
   });
   request.upgrade = client;
   client.onOpen = () => {

@@ -6,7 +6,7 @@ import { readTestCommand, testTimeoutFlag } from '@limpet/cli-base/deploy-test/t
 import { type Command, flag, type Invocation, usageError } from '@limpet/cli-base/line/command';
 import { refuseProblems } from '@limpet/config';
 import { LimpetError, messageOf } from '@limpet/core';
-import { appFolderOf, ignoreSignals, lockPushes, realOf } from '@limpet/service';
+import { appFolderOf, ignoreSignals, lockPushes, realOf, wake } from '@limpet/service';
 import {
   absentCodes,
   afterUpdate,
@@ -98,6 +98,7 @@ export const receive: Command = {
       reportMigration(site, screen.out);
     });
     await waitForMigration(site, screen.out);
+    using _awake = site.service && (await wake(site.service, screen.out));
     ignoreSignals();
     const skipsMigration = migration !== undefined && pushOptions.includes('no-migrate');
     if (skipsMigration) screen.out('This push skips the migration.');

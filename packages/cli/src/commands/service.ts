@@ -31,6 +31,7 @@ import {
   planService,
   uninstallService,
 } from '@limpet/service/install';
+import { formatSleep, warnOfSleep } from '../output/format-sleep.ts';
 
 export const service: Command = {
   name: 'service',
@@ -136,7 +137,7 @@ async function install(call: Invocation): Promise<void> {
     screen.out(`warning: the service does not get ${name} from this shell: use a flag or the configuration file`);
   // certbot may ask a question on the terminal.
   screen.progress(null);
-  const { account, file, node } = await installService(request, installed, screen.out);
+  const { account, file, node, sleep } = await installService(request, installed, screen.out);
   if (settings.redirectPort === httpPort)
     for (const line of warnOfBlockedRenewals(plan.name, settings.acmeWebroot, listHttpRenewals())) screen.out(line);
   const { domains, redirected } = namesOf(plan);
@@ -151,6 +152,7 @@ async function install(call: Invocation): Promise<void> {
   const chosen = plan.chosenFlags?.map((one) => `${one} ${plan.start.flags[one]}`).join(' and ');
   if (chosen !== undefined) screen.raw(`  ports  ${chosen}, chosen because another service had the default`);
   for (const line of describeJobs(settings.job, installed?.start.flags['--job'] ?? [])) screen.raw(line);
+  for (const line of sleep ? [formatSleep(sleep), ...warnOfSleep(sleep, true)] : []) screen.raw(`  sleep  ${line}`);
   for (const line of installed === undefined ? [] : describeDropped(installed, plan)) screen.raw(line);
   if (plan.appDir !== undefined)
     screen.raw(`  deploys the folder ${plan.appDir} of each push. If you push only that folder, use --app-dir .`);

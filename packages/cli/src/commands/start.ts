@@ -5,7 +5,7 @@ import { readManifest } from '@limpet/cli-base/app/app-file';
 import { scriptsOf } from '@limpet/cli-base/app/npm-scripts';
 import { findReleaseLink, resolveLink } from '@limpet/cli-base/app/release-link';
 import { parseArguments } from '@limpet/cli-base/line/arguments';
-import type { Command, ExitCode, Invocation } from '@limpet/cli-base/line/command';
+import type { Command, Invocation } from '@limpet/cli-base/line/command';
 import { findRunDir, knownFlags, usageError, withAppOfFile } from '@limpet/cli-base/line/command';
 import { packageFiles } from '@limpet/cli-base/package-files';
 import { isJournal } from '@limpet/cli-base/terminal/journal';
@@ -80,9 +80,11 @@ export const start: Command = {
   },
 };
 
-async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
+async function serve(call: Invocation): Promise<number | 'failed'> {
   assertDataIsInPlace(call.environment.LIMPET_SERVICE_NAME);
   const wanted = await readWanted(call, true);
+  if (wanted.settings.sleepAfter !== null && countPassedSockets(call.environment) === 0)
+    throw usageError('--sleep-after needs a socket of systemd that wakes the site: pass it to limpet service install');
   const endpoint = consumeEndpoint(process.env);
   const planner = await openPlanner(wanted, {
     folder: call.folder,

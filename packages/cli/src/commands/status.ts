@@ -3,13 +3,14 @@ import { formatError } from '@limpet/cli-base/terminal/screen';
 import { LimpetError } from '@limpet/core';
 import { findFrontWarnings, findUpgradeWarnings, readServices, warnOfOpenFolder } from '@limpet/service';
 import { formatStatus, formatUnsupervised, isUpgrading } from '../output/format-status.ts';
+import { printAsleep } from '../steps/sleep.ts';
 
 export const status = clientCommand({
   name: 'status',
   usage: 'status [options]',
   summary: 'shows nodes, sessions, balancers and addresses',
   about:
-    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. If you have several services and run it outside their folders, it lists them all.",
+    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. It does not wake a sleeping site. If you have several services and run it outside their folders, it lists them all.",
   examples: [
     ['limpet status', 'the cluster started in this folder'],
     ['limpet status --service blog', 'one of several services'],
@@ -30,6 +31,8 @@ export const status = clientCommand({
       }
       return 0;
     } catch (error) {
+      if (error instanceof LimpetError && error.code === 'LIMPET_NO_CLUSTER' && (await printAsleep(call, runDir)))
+        return 0;
       if (!(error instanceof LimpetError) || error.code !== 'LIMPET_UNSUPERVISED') throw error;
       const { code, message } = error;
       const left = describeUnsupervised(runDir);

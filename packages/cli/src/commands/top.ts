@@ -6,6 +6,7 @@ import { count } from '@limpet/cli-base/terminal/units';
 import { messageOf, withHappening } from '@limpet/core';
 import type { Happening, Snapshot, Status } from '@limpet/supervisor';
 import { explainUncounted } from '../output/format-sessions.ts';
+import { adviseForService } from '../steps/sleep.ts';
 import { formatTop } from '../top/frame.ts';
 import { Terminal } from '../top/terminal.ts';
 
@@ -83,6 +84,7 @@ class Top {
     try {
       this.#status = await this.#ask('status', null);
     } catch (why) {
+      adviseForService(why);
       this.#notice = messageOf(why);
     }
     this.#draw();

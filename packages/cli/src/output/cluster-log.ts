@@ -128,7 +128,7 @@ export function formatEvent(
     case 'warning':
       return [screen.paint('yellow', `warning: ${event.message}`)];
     case 'stopping':
-      return ['stopping: finishing running requests (press Ctrl-C again to stop at once)'];
+      return [event.message ?? 'stopping: finishing running requests (press Ctrl-C again to stop at once)'];
     case 'stop-waits':
       return [event.message];
     case 'stopped':

@@ -5,6 +5,7 @@ import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor'
 import { formatJobs } from './format-jobs.ts';
 import { formatPools, formatVersions } from './format-pools.ts';
 import { describeUnsettled, explainUncounted, formatSessionLog } from './format-sessions.ts';
+import { formatSleep, warnOfSleep } from './format-sleep.ts';
 
 /** The part of a status that the table shows. */
 export interface ShownStatus
@@ -40,6 +41,7 @@ export interface ShownStatus
     | 'upgrade'
     | 'maintenance'
     | 'jobs'
+    | 'sleep'
   > {
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
   readonly balancers: readonly (Pick<Status['balancers'][number], 'id' | 'pid'> & { readonly health?: string })[];
@@ -109,6 +111,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...status.lastDeaths.slice(-1).map(({ node, at, how }) => `last failure: ${node} died ${ago(at)} (${how})`),
     ...(status.testing === undefined ? formatOutcomes(status) : [`${status.testing} is being tested`]),
     ...formatUpgrade(status),
+    ...(status.sleep ? [formatSleep(status.sleep), ...warnOfSleep(status.sleep)] : []),
     ...refusals.map(({ at, reason }) => `a request was refused ${ago(at)}: ${reason}`),
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),

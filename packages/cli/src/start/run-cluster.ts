@@ -3,6 +3,7 @@ import type { ExitCode } from '@limpet/cli-base/line/command';
 import type { Screen } from '@limpet/cli-base/terminal/screen';
 import type { Config } from '@limpet/config';
 import { LimpetError, messageOf } from '@limpet/core';
+import { sleepExitCode } from '@limpet/service';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';
@@ -94,7 +95,7 @@ export async function runCluster(
   log: StdoutLog,
   screen: Screen,
   readJobs: ((release: string) => Promise<Config['job']>) | null,
-): Promise<ExitCode | 'failed'> {
+): Promise<number | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
   const stopping = new AbortController();
   const forced = new AbortController();
@@ -196,7 +197,7 @@ export async function runCluster(
     if (isReloadDue && !stopping.signal.aborted) reload();
     if (cluster !== undefined) await stopped;
     if (failure !== undefined) throw failure;
-    return code;
+    return code === 0 && cluster?.isAsleep() ? sleepExitCode : code;
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
     log.fail(error);

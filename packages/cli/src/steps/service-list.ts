@@ -1,10 +1,12 @@
 import { type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { formatTable } from '@limpet/cli-base/terminal/layout';
+import { formatAge } from '@limpet/cli-base/terminal/units';
 import { refuseProblems } from '@limpet/config';
 import { attempt, printable } from '@limpet/core';
 import {
   addressesOfSocket,
   askStatus,
+  asleepSince,
   domainsOf,
   findAccount,
   findFrontWarnings,
@@ -26,7 +28,9 @@ import { formatReason, formatStatus } from '../output/format-status.ts';
 interface ListedService {
   readonly name: string;
   readonly address: string | null;
-  readonly state: 'running' | 'starting' | 'stopping' | 'stopped' | 'failed' | 'hangs';
+  readonly state: 'running' | 'asleep' | 'starting' | 'stopping' | 'stopped' | 'failed' | 'hangs';
+  /** In milliseconds since the epoch. Present while it is asleep. */
+  readonly asleepSinceMs?: number;
   readonly nodes: { readonly alive: number; readonly total: number } | null;
   readonly jobs: number | null;
   /** Of its nodes and jobs. */
@@ -57,10 +61,19 @@ export async function listServices(call: Invocation): Promise<0> {
   ]);
 }
 
-const cellsOf = ({ name, address, state, nodes, jobs, memoryBytes, maintenance }: ListedService): readonly string[] => [
+const cellsOf = ({
+  name,
+  address,
+  state,
+  asleepSinceMs,
+  nodes,
+  jobs,
+  memoryBytes,
+  maintenance,
+}: ListedService): readonly string[] => [
   name,
   address ?? '-',
-  maintenance ? 'maintenance' : state,
+  maintenance ? 'maintenance' : asleepSinceMs ? `asleep for ${formatAge(Date.now() - asleepSinceMs)}` : state,
   nodes === null ? '-' : nodes.alive === nodes.total ? String(nodes.total) : `${nodes.alive} of ${nodes.total}`,
   String(jobs ?? '-'),
   memoryBytes ? `${Math.round(memoryBytes / 1024 ** 2)} MiB` : '-',
@@ -74,7 +87,11 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
   const [front] = [...findFrontWarnings(service), ...warnOfOpenFolder(service)].map(withoutLabel);
   const known = { name, address, state, nodes: null, jobs: null, memoryBytes: null, warning: front ?? null };
   if (state === 'failed' || state === 'starting') return { ...known, warning: `see journalctl -u ${name}` };
-  if (state !== 'running') return known;
+  const asleep = (): ListedService | null => {
+    const asleepSinceMs = asleepSince(service);
+    return asleepSinceMs === null ? null : { ...known, state: 'asleep', asleepSinceMs };
+  };
+  if (state !== 'running') return asleep() ?? known;
   const account = findAccount(userOf(service));
   if (!isRoot() && account?.uid !== process.getuid?.()) return known;
   const output = await askStatus(service, waitMs);
@@ -83,7 +100,8 @@ async function describeService(service: Service, waitMs: number): Promise<Listed
   const [advice] = await findUpgradeWarnings(runDir, undefined, isRoot() ? account : null);
   // The app can change its Limpet, which may then print anything.
   const reported = attempt(() => summarize(parseResult(output), advice), null);
-  if (reported === null) return { ...known, warning: `its status cannot be read: run limpet status --service ${name}` };
+  if (reported === null)
+    return asleep() ?? { ...known, warning: `its status cannot be read: run limpet status --service ${name}` };
   return { ...known, ...reported, warning: front ?? reported.warning };
 }
 

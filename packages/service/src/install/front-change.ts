@@ -6,6 +6,7 @@ import { problemOf, serviceError } from '../machine/machine.ts';
 import { hasPublicState } from '../permissions/close-files.ts';
 import { type InstalledService, type Service, stateFolderOf } from '../records/installed-services.ts';
 import { isInUse } from '../systemd/ports.ts';
+import { wake } from '../systemd/sleep.ts';
 import { checkReattachment } from '../upgrade/upgrade-steps.ts';
 import { moveSite, planMove } from './first-site.ts';
 import { HeldJobs, readStatus } from './held-jobs.ts';
@@ -29,8 +30,8 @@ export class FrontChange {
     this.#isFirst = isAlone(plan);
   }
 
-  /** Throws LIMPET_SERVICE for all that can be known beforehand. Changes nothing. */
-  async prepare(): Promise<void> {
+  /** Throws LIMPET_SERVICE for all that can be known beforehand. Changes no file. */
+  async prepare(say: (line: string) => void): Promise<void> {
     const plan = this.#plan;
     assertRecordsAreWhole(plan.name);
     if (plan.front === undefined) return;
@@ -45,6 +46,8 @@ export class FrontChange {
     }
     planFront([...this.#others, plan]);
     const first = this.#others.find(isAlone);
+    // That site has to restart anyway. It stays awake until this process ends.
+    if (first !== undefined) await wake(first, say);
     if (first !== undefined) this.#first = await planMove(first, Object.values(innerPortsOf(plan)));
     else if (!this.#isFirst && !isFrontUp())
       for (const port of [httpPort, httpsPort])

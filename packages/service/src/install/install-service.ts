@@ -14,9 +14,10 @@ import { adoptRestored, findRestoredOwner } from '../permissions/restored-folder
 import { keepSitesApart } from '../permissions/sites-apart.ts';
 import type { InstallRequest } from '../plan/plan-service.ts';
 import { allowPushes, lacksHome, prepareAccount } from '../records/account.ts';
-import { type InstalledService, readServices, stateFolderOf } from '../records/installed-services.ts';
+import { type InstalledService, readServices, sleeps, stateFolderOf } from '../records/installed-services.ts';
 import { addressesIn, assertPortsAreFree } from '../systemd/ports.ts';
-import { type ServicePlan, unitsFolder } from '../systemd/service-files.ts';
+import { type ServicePlan, sleepTargetFileOf, unitsFolder } from '../systemd/service-files.ts';
+import { keepAwake } from '../systemd/sleep.ts';
 import { assertCanRun, checkSettings } from './ask-limpet.ts';
 import { prepareReleases } from './first-release.ts';
 import { FrontChange } from './front-change.ts';
@@ -24,7 +25,13 @@ import { type InstallContext, presentFolderOf, type Say } from './install-contex
 import { moveApp } from './move-app.ts';
 import { provideLimpet } from './provide-limpet.ts';
 import { warnOfBuild } from './push-hook.ts';
-import { assertCanChangeDomains, assertNameIsFree, assertNeedsNoEnv, findFormerUser } from './refusals.ts';
+import {
+  assertCanChangeDomains,
+  assertCanChangeSleep,
+  assertNameIsFree,
+  assertNeedsNoEnv,
+  findFormerUser,
+} from './refusals.ts';
 import { SiteCertificate } from './site-certificate.ts';
 import { assertServes, forgetDeploy, type Served, startService } from './start-service.ts';
 import { endHttps } from './uninstall-service.ts';
@@ -41,8 +48,10 @@ export async function installService(
   const formerUser = findFormerUser(plan, installed);
   assertNameIsFree(plan, installed, formerUser);
   assertCanChangeDomains(plan, installed);
+  assertCanChangeSleep(plan, installed);
+  using _awake = await keepAwake(sleeps(installed) && installed ? installed : plan);
   const front = (plan.front ?? installed?.front) === undefined ? null : new FrontChange(plan);
-  await front?.prepare();
+  await front?.prepare(say);
   const certificate = domainsOf(plan).length > 0 ? new SiteCertificate(plan, installed, front, say) : null;
   await certificate?.prepare();
   await assertPortsAreFree(plan, readServices(), units.isWanted);
@@ -65,6 +74,10 @@ export async function installService(
     throw serviceError(
       [problemOf(error), ...changes.accessWarnings, ...changes.remains, state, ...failures].join('\n'),
     );
+  } finally {
+    // systemd keeps a unit active after its file is gone.
+    if ([plan, installed].some(sleeps) && readPresent(sleepTargetFileOf(plan.name)) === null)
+      tryProgram(['systemctl', 'stop', units.sleepTarget]);
   }
   changes.commit();
   for (const line of changes.lines) say(line);
@@ -94,7 +107,8 @@ async function applyChanges(install: InstallContext): Promise<Served> {
 
   // From here on, the service may be interrupted.
   if (files.hasNewAddress) units.stop();
-  else if (namesApp || own.needsStop || lacksHome(plan, account)) units.pause();
+  // Without its target, the socket of a sleeping site would close.
+  else if (namesApp || own.needsStop || lacksHome(plan, account) || files.obsoleteTarget !== null) units.pause();
   const writesMore = own.openForWriting();
   own.move();
   if (isCheckedLater) appFile = checkSettings(plan, named, account, install.say);

@@ -10,6 +10,7 @@ import {
   type InstalledService,
   readServices,
   recordFileOf,
+  sleeps,
   stateFolderOf,
   userOf,
 } from '../records/installed-services.ts';
@@ -67,6 +68,16 @@ export function assertCanChangeDomains(plan: ServicePlan, installed: InstalledSe
   if (edited !== undefined)
     throw serviceError(
       `the names are set in the units, and ${edited.path} was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it again`,
+    );
+}
+
+/** A service that falls asleep without its target would stay stopped. */
+export function assertCanChangeSleep(plan: ServicePlan, installed: InstalledService | undefined): void {
+  if (installed === undefined || sleeps(plan) === sleeps(installed)) return;
+  const edited = filesOf(plan).find((file) => file.path.endsWith('.service') && isChangedByHand(file, installed));
+  if (edited !== undefined)
+    throw serviceError(
+      `--sleep-after is set in ${edited.path}, which was changed by hand: move your change to systemctl edit, and delete the file so that Limpet writes it again`,
     );
 }
 

@@ -130,7 +130,7 @@ export class SiteCertificate {
     };
     const way = (await this.#front?.leadChallenges()) ?? { port: httpPort };
     if ('site' in way) await whileLending(webrootOf(name), webrootOf(way.site), order);
-    else if (this.#former.length > 0 && units.isActive) await order();
+    else if (this.#former.length > 0 && (units.isActive || units.isAsleep)) await order();
     else {
       // A service that has the port so far does not serve the webroot there.
       if (addressesOfSocket(name).map(portOf).includes(way.port)) units.stop();

@@ -1,5 +1,6 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Status } from '@limpet/supervisor';
 import { type Changes, readPresent, realOf } from '../machine/changes.ts';
 import { type Account, findAccount, serviceError } from '../machine/machine.ts';
 import { type Service, workingFolderOf } from '../records/installed-services.ts';
@@ -13,6 +14,7 @@ export interface Served {
   /** Null for a service without an app. */
   readonly file: string | null;
   readonly node: string;
+  readonly sleep: Status['sleep'];
 }
 
 /** Returns when the service serves. It is started if it does not run on the plan's Node, or if it `hasChanged`. */
@@ -27,9 +29,9 @@ export function startService(install: InstallContext, account: Account, hasChang
     if (journal !== null)
       throw serviceError(`${plan.name} does not serve. journalctl -u ${plan.name} says:\n${journal}`);
   }
-  const file: string | null = askLimpet(plan, account, ['status', '--json']).appFile ?? null;
+  const { appFile: file = null, sleep }: Partial<Status> = askLimpet(plan, account, ['status', '--json']);
   // The user's home may have changed.
-  return { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node };
+  return { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node, sleep };
 }
 
 /** The service learns at its start which files of `--static` the app can write. */

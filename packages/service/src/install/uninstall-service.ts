@@ -9,6 +9,7 @@ import { renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf } from '../https/domains.ts';
 import { readPresent } from '../machine/changes.ts';
 import { runProgram, tryProgram } from '../machine/machine.ts';
+import { sleepTargetOf } from '../machine/units.ts';
 import { forgetSiteUser } from '../permissions/sites-apart.ts';
 import { digestOf, type InstalledService, readServices, recordFileOf } from '../records/installed-services.ts';
 import { frontUnit, unitsFolder } from '../systemd/service-files.ts';
@@ -22,7 +23,7 @@ export async function uninstallService(installed: InstalledService, say: Say): P
   const units = [`${name}.service`, `${name}.socket`];
   for (const unit of units.filter((one) => tryProgram(['systemctl', 'cat', one]).isOk))
     runProgram(['systemctl', 'disable', '--now', unit]);
-  for (const unit of units) removeOwnFile(join(unitsFolder, unit), installed, say);
+  for (const unit of [...units, sleepTargetOf(name)]) removeOwnFile(join(unitsFolder, unit), installed, say);
   endHttps(installed, say);
   rmSync(recordFileOf(name));
   passLauncherOn(installed);

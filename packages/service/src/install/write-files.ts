@@ -9,9 +9,16 @@ import {
   type InstalledService,
   recordFileOf,
   repositoryOf,
+  sleeps,
 } from '../records/installed-services.ts';
 import { addressesIn } from '../systemd/ports.ts';
-import { filesOf, type ServiceFile, type ServicePlan, unitsFolder } from '../systemd/service-files.ts';
+import {
+  filesOf,
+  type ServiceFile,
+  type ServicePlan,
+  sleepTargetFileOf,
+  unitsFolder,
+} from '../systemd/service-files.ts';
 import type { InstallContext } from './install-context.ts';
 import { placeHook } from './push-hook.ts';
 
@@ -23,6 +30,8 @@ export interface FileChanges {
   readonly outdated: readonly ServiceFile[];
   /** A hook of Limpet's that another one replaces. */
   readonly obsoleteHook: string | null;
+  /** The unit of `--sleep-after`, if the service no longer has that. */
+  readonly obsoleteTarget: string | null;
   readonly digests: InstalledService['digests'];
   readonly hasNewUnit: boolean;
   /** A socket takes a new address only at its start, and a cluster without one has the port itself. */
@@ -62,10 +71,12 @@ export function compareFiles(install: InstallContext, hookCommand: string, accou
   const kept = Object.entries(installed?.digests ?? {}).filter(
     ([path]) => path === place?.path || !isInside(path, repositoryOf(plan.name)),
   );
+  const target = sleepTargetFileOf(plan.name);
   return {
     edited,
     outdated,
     obsoleteHook: place?.obsolete ?? null,
+    obsoleteTarget: !sleeps(plan) && readPresent(target) !== null ? target : null,
     digests: Object.fromEntries([...kept, ...files.map(({ path, text }) => [path, digestOf(text)])]),
     hasNewUnit: outdated.some(({ path }) => path.endsWith('.service')),
     hasNewAddress: outdated.filter(isUnit).some(isMoved),
@@ -74,7 +85,7 @@ export function compareFiles(install: InstallContext, hookCommand: string, accou
 
 export function writeFiles(
   { plan, changes }: InstallContext,
-  { edited, outdated, obsoleteHook }: FileChanges,
+  { edited, outdated, obsoleteHook, obsoleteTarget }: FileChanges,
   account: Account,
 ): void {
   for (const { path } of edited)
@@ -82,6 +93,10 @@ export function writeFiles(
   for (const file of outdated) {
     asOwner(file, plan, account, () => changes.write(file.path, file.text));
     changes.say(`wrote ${file.path}`);
+  }
+  if (obsoleteTarget !== null) {
+    changes.remove(obsoleteTarget);
+    changes.say(`removed ${obsoleteTarget}`);
   }
   if (obsoleteHook === null) return;
   asUser(account, () => changes.remove(obsoleteHook));

@@ -1,14 +1,32 @@
 import { existsSync, readlinkSync } from 'node:fs';
+import { parseEnv } from 'node:util';
 import { parseJsonLine } from '@limpet/cli-base/terminal/log-entries';
 import { runProgram, serviceError, tryProgram } from './machine.ts';
 
 const journalLines = 40;
 const pollMs = 50;
 
-/** Starts and stops the two units of a service. */
+/** The unit that keeps the socket of a service with `--sleep-after` open. */
+export const sleepTargetOf = (name: string): string => `limpet-sleep-${name}.target`;
+
+/** What systemd does with a service, at one moment. */
+interface Activity {
+  /** The socket listens, and stays open without the service. */
+  readonly canWake: boolean;
+  readonly state: string;
+  readonly subState: string;
+  /** A start, a stop or a restart is under way or waiting. */
+  readonly hasJob: boolean;
+  /** Its last run has failed, or it is starting again because of that. */
+  readonly hasFailed: boolean;
+  readonly mainPid: number;
+}
+
+/** Starts and stops the units of a service. */
 export class Units {
   readonly service: string;
   readonly socket: string;
+  readonly sleepTarget: string;
   /** A unit that does nothing, but the service's next start waits for it. */
   readonly #gate: string;
   #isPaused = false;
@@ -17,13 +35,14 @@ export class Units {
 
   constructor(name: string) {
     [this.service, this.socket] = [`${name}.service`, `${name}.socket`];
+    this.sleepTarget = sleepTargetOf(name);
     // The gate of an install that was killed lasts for up to a second more.
     this.#gate = `limpet-install-${name}-${process.pid}.service`;
   }
 
-  #show(property: string): string {
+  #show(property: string, unit = this.service): string {
     // In a session of its own, which a Ctrl-C does not reach.
-    return runProgram(['setsid', 'systemctl', 'show', '--value', '-p', property, this.service]);
+    return runProgram(['setsid', 'systemctl', 'show', '--value', '-p', property, unit]);
   }
 
   /** In the words of `systemctl is-active`. */
@@ -35,9 +54,55 @@ export class Units {
     return this.state === 'active';
   }
 
-  /** Also while systemd tries again and again to start it. */
+  get #isDown(): boolean {
+    return /^(?:inactive|failed)$/.test(this.state);
+  }
+
+  /** Also while it sleeps, and while systemd tries again and again to start it. */
   get isWanted(): boolean {
-    return !/^(?:inactive|failed)$/.test(this.state);
+    const { state, canWake } = this.readActivity();
+    return canWake || !/^(?:inactive|failed)$/.test(state);
+  }
+
+  /** It has no process, and the next connection starts it. */
+  get isAsleep(): boolean {
+    const { canWake, state, hasJob } = this.readActivity();
+    return canWake && state === 'inactive' && !hasJob;
+  }
+
+  readActivity(): Activity {
+    const properties = 'ActiveState,SubState,Job,Result,MainPID';
+    const shown = runProgram([
+      'setsid',
+      'systemctl',
+      'show',
+      '-p',
+      properties,
+      this.service,
+      this.socket,
+      this.sleepTarget,
+    ]);
+    const [service = {}, ...others] = shown.split('\n\n').map((lines) => parseEnv(lines));
+    const { ActiveState: state = '', SubState: subState = '' } = service;
+    return {
+      canWake: others.every(({ ActiveState }) => ActiveState === 'active'),
+      state,
+      subState,
+      hasJob: /^[1-9]/.test(service.Job ?? ''),
+      hasFailed: service.Result !== 'success',
+      mainPid: Number(service.MainPID),
+    };
+  }
+
+  /** When its last run has ended, in milliseconds since the epoch. */
+  get inactiveSinceMs(): number {
+    const agoUs = Number(process.hrtime.bigint() / 1_000n) - Number(this.#show('InactiveEnterTimestampMonotonic'));
+    return Math.round(Date.now() - agoUs / 1_000);
+  }
+
+  /** The first address of its socket, which the owner may have changed. */
+  get listensOn(): string {
+    return this.#show('Listen', this.socket).split(' ', 1)[0] ?? '';
   }
 
   /** Its supervisor runs, and has not yet said that the cluster serves. */
@@ -81,7 +146,7 @@ export class Units {
     runProgram(['systemd-run', '--no-block', '--collect', `--unit=${this.#gate}`, ...properties, ...wait]);
     [this.#isPaused, this.isTouched] = [true, true];
     runProgram(['systemctl', 'restart', '--no-block', this.service]);
-    const isStopped = (): boolean => !this.isWanted || this.#show('SubState').startsWith('auto-restart');
+    const isStopped = (): boolean => this.#isDown || this.#show('SubState').startsWith('auto-restart');
     while (!isStopped()) {
       if (tryProgram(['systemctl', 'list-jobs', '--no-legend', this.#gate]).output === '')
         throw serviceError(

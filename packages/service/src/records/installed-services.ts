@@ -104,6 +104,10 @@ export const repositoryOf = (name: string): string => join(stateFolderOf(name), 
 export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases' | 'appDir'>): string =>
   service.hasReleases ? join(stateFolderOf(service.name), 'current', service.appDir ?? '') : service.folder;
 
+/** Whether it has `--sleep-after`. */
+export const sleeps = (service: Pick<Service, 'start'> | undefined): boolean =>
+  service?.start.flags['--sleep-after'] !== undefined;
+
 /** False for a service of only files or pools. */
 export const hasApp = ({ words, rest, isAppInRelease }: Omit<Service['start'], 'flags'>): boolean =>
   isAppInRelease === true || words.length + rest.length > 0;

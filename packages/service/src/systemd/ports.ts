@@ -14,7 +14,7 @@ import { type ServicePlan, unitsFolder } from './service-files.ts';
 export const addressesIn = (unit: string | null): readonly string[] =>
   [...(unit ?? '').matchAll(/^ListenStream=(.+)$/gm)].map(([, address = '']) => address);
 
-function split(address: string): { readonly host: string; readonly port: number } {
+export function splitAddress(address: string): { readonly host: string; readonly port: number } {
   const [, host = '', port] = /^\[?(.*?)\]?:?(\d*)$/.exec(address) ?? [];
   return { host: host === '' ? '::' : host, port: Number(port) };
 }
@@ -22,13 +22,13 @@ function split(address: string): { readonly host: string; readonly port: number 
 export const addressesOfSocket = (name: string): readonly string[] =>
   addressesIn(readPresent(join(unitsFolder, `${name}.socket`)));
 
-export const portOf = (address: string): number => split(address).port;
+export const portOf = (address: string): number => splitAddress(address).port;
 
 /** Whether only one of the two can be listened on at a time. */
 export function overlaps(one: string, other: string): boolean {
   const covers = (wide: string, host: string): boolean =>
     wide === host || wide === '::' || (wide === '0.0.0.0' && !host.includes(':'));
-  const [first, second] = [split(one), split(other)];
+  const [first, second] = [splitAddress(one), splitAddress(other)];
   return first.port === second.port && (covers(first.host, second.host) || covers(second.host, first.host));
 }
 
@@ -47,7 +47,7 @@ const addressesOf = (service: InstalledService): readonly string[] => [
 ];
 
 export async function isInUse(address: string): Promise<boolean> {
-  const { host, port } = split(address);
+  const { host, port } = splitAddress(address);
   // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
   const server = createServer().listen(host === '::' ? { port } : { host, port });
   try {

@@ -5,10 +5,12 @@ import { packageFiles } from '@limpet/cli-base/package-files';
 import { formatRenewalHook, renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf } from '../https/domains.ts';
 import { systemPath } from '../machine/machine.ts';
+import { sleepTargetOf } from '../machine/units.ts';
 import {
   deployArguments,
   repositoryOf,
   type Service,
+  sleeps,
   startArguments,
   userOf,
   workingFolderOf,
@@ -53,6 +55,29 @@ const ifOrphans = '[ -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0';
 const ifNotRun =
   '[ ! -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0; case $$EXIT_STATUS in 2??) ;; 1) [ ! -e "$$1" ] || exit 0 ;; *) exit 0 ;; esac';
 
+/** The exit code of a supervisor that has fallen asleep. */
+export const sleepExitCode = 75;
+
+/** What `--sleep-after` adds to the sections of the service's unit. */
+const sleepLinesOf = ({ name }: ServicePlan) => ({
+  unit: `Wants=${sleepTargetOf(name)}\n`,
+  service: `# The site has fallen asleep. After any other good end, as by limpet stop, the port closes, unless a restart is under way.
+SuccessExitStatus=${sleepExitCode}
+ExecStopPost=-+/bin/sh -c '[ "$$EXIT_STATUS" = 0 ] || exit 0; PATH=${systemPath}; systemctl list-jobs %n | grep -qE " (stop|restart) " || systemctl --no-block --job-mode=fail stop %n'
+`,
+});
+
+/** It has no process. Unlike `PartOf=` in the socket itself, it lets a restart keep the port open. */
+const formatSleepTarget = ({ name }: ServicePlan): string => `${header(sleepTargetOf(name))}
+[Unit]
+Description=The port of ${name} stays open while it sleeps
+Wants=${name}.socket
+# Unlike the service's own exit, systemctl stop ends this unit, and so closes the port.
+PartOf=${name}.service
+`;
+
+export const sleepTargetFileOf = (name: string): string => join(unitsFolder, sleepTargetOf(name));
+
 export function formatServiceUnit(plan: ServicePlan): string {
   const { name, runDir, node, command } = plan;
   // Without the dashes, Node takes an --env-file for its own, and ends before Limpet can refuse the waiting requests.
@@ -69,11 +94,12 @@ export function formatServiceUnit(plan: ServicePlan): string {
   ];
   // At a shutdown, the front then stays until the site has finished its requests.
   const afterFront = plan.front === undefined ? '' : ` ${frontUnit}`;
+  const sleep = sleeps(plan) ? sleepLinesOf(plan) : { unit: '', service: '' };
   return `${header(name)}
 [Unit]
 Description=${name}, on Limpet
 Requires=${name}.socket
-After=network.target ${name}.socket${afterFront}
+${sleep.unit}After=network.target ${name}.socket${afterFront}
 # An app whose database is down at boot is started again until it serves.
 StartLimitIntervalSec=0
 
@@ -110,7 +136,7 @@ ExecStopPost=/bin/sh -c '[ "$$SERVICE_RESULT" = success ] || sleep 1'
 ExecStopPost=/bin/sh -c '${ifOrphans}; ! systemctl list-jobs %n | grep -qE " (stop|restart) " || exec "$$@"' - ${limpet('stop')}
 # Limpet fails the waiting requests when its start fails. If Node or Limpet itself could not run, closing the port does that.
 ExecStopPost=+/bin/sh -c '${ifNotRun}; PATH=${systemPath}; systemctl --job-mode=ignore-dependencies stop %N.socket' - ${commandLine([command])}
-# One worker that the kernel ends for its memory is replaced; the others are not to be stopped for it.
+${sleep.service}# One worker that the kernel ends for its memory is replaced; the others are not to be stopped for it.
 OOMPolicy=continue
 
 # Each connection of a client takes a file, and one more to its node.
@@ -163,6 +189,7 @@ export function formatHook(plan: ServicePlan): string {
 export const filesOf = (plan: ServicePlan): readonly ServiceFile[] => [
   { path: join(unitsFolder, `${plan.name}.service`), text: formatServiceUnit(plan) },
   { path: join(unitsFolder, `${plan.name}.socket`), text: formatSocketUnit(plan) },
+  ...(sleeps(plan) ? [{ path: sleepTargetFileOf(plan.name), text: formatSleepTarget(plan) }] : []),
   ...(plan.hasReleases ? [{ path: join(repositoryOf(plan.name), 'hooks/pre-receive'), text: formatHook(plan) }] : []),
   ...(domainsOf(plan).length > 0 ? [{ path: renewalHookOf(plan.name), text: formatRenewalHook(plan) }] : []),
 ];

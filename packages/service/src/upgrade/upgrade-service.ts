@@ -3,6 +3,7 @@ import { usesMachineLimpet } from '../copies/limpet-copy.ts';
 import { serviceError } from '../machine/machine.ts';
 import { Units } from '../machine/units.ts';
 import type { Service } from '../records/installed-services.ts';
+import { keepAwake, waitWhile } from '../systemd/sleep.ts';
 import { formatUpgradeByRestart } from '../systemd/unit-checks.ts';
 import { reloadUnits, replaceSupervisor } from './replace-supervisor.ts';
 import { getsNewCopy, upgradeCopy } from './upgrade-copy.ts';
@@ -15,7 +16,9 @@ export async function upgradeService(installed: Service, call: Invocation): Prom
   reloadUnits();
   const service = { ...installed, ...units.program };
   const upgrade = { call, service, units, say: sayOf(call) };
-  const isRestart = call.flags.has('--restart');
+  using _awake = await keepAwake(installed);
+  // A sleeping site has no process to replace. It is started, which shows that the new version works.
+  const isRestart = call.flags.has('--restart') || (await waitWhile(installed, 'waking')) === 'asleep';
   if (!isRestart && units.isWanted && !units.isActive)
     throw serviceError(
       `${service.name} is starting or stopping: see journalctl -u ${service.name}, and run limpet upgrade again when it runs${usesMachineLimpet(service) ? `. If it does not start, run: ${formatUpgradeByRestart(service)}` : ''}`,

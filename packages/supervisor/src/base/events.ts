@@ -226,7 +226,8 @@ export type ClusterEvent =
       readonly ms: number;
     }
   | { readonly kind: 'warning'; readonly message: string }
-  | { readonly kind: 'stopping' }
+  /** It has a `message` if the site is falling asleep. */
+  | { readonly kind: 'stopping'; readonly message?: string }
   /** With `--server-names`: the stop waits for so many requests, and the cluster serves on meanwhile. */
   | { readonly kind: 'stop-waits'; readonly requests: number; readonly message: string }
   | { readonly kind: 'stopped'; readonly ms: number };

@@ -10,6 +10,8 @@ export class StopState {
   readonly notice = defer<string | null>();
   /** The ports have closed at a moment without requests, so the stop ends before --stop-timeout does. */
   isEarly = false;
+  /** The site is falling asleep, and nobody has asked for a stop. */
+  isSleep = false;
   #running: Promise<void> | null = null;
   #cutRequests = 0;
   #sessions = 0;

@@ -48,6 +48,8 @@ export class Balancers {
   /** The first error that a balancer has printed since the last successor was started. */
   #error: string | null = null;
   #isStopping = false;
+  /** The balancers may end by themselves, which is no failure. */
+  #mayEnd = false;
 
   /** `onGivenUp`: a balancer has never worked, and is not started again. */
   constructor(environment: ProcessEnvironment, port: PublicPort, onGivenUp: (error: LimpetError) => void) {
@@ -143,6 +145,19 @@ export class Balancers {
     for (const { running, readyAt } of this.#all) if (readyAt !== null) running?.kill('SIGUSR1');
   }
 
+  /** No balancer that ends during `act` is restarted meanwhile. Unless `act` resolves with true, they are started afterwards. */
+  async whileEnding(act: () => Promise<boolean>): Promise<boolean> {
+    this.#mayEnd = true;
+    let isFinal = false;
+    try {
+      isFinal = await act();
+      return isFinal;
+    } finally {
+      this.#mayEnd = false;
+      if (!isFinal) this.startAll();
+    }
+  }
+
   stopStarting(): void {
     this.#isStopping = true;
     for (const { startTimer } of this.slots) clearTimeout(startTimer);
@@ -150,6 +165,7 @@ export class Balancers {
 
   async #start(slot: BalancerSlot): Promise<void> {
     if (this.#isStopping) return;
+    clearTimeout(slot.startTimer);
     slot.incarnation = this.#environment.table.nextIncarnation(slot.name);
     slot.restarts.countStart(performance.now());
     const { name, incarnation, output } = slot;
@@ -170,6 +186,10 @@ export class Balancers {
       slot.running = null;
       slot.certificates = undefined;
       slot.output.finish();
+      if (this.#mayEnd) {
+        slot.readyAt = null;
+        return;
+      }
       if (!this.#isStopping && slot.readyAt !== null && this.slots.includes(slot)) {
         this.#environment.emit({ kind: 'balancer-died', balancer: slot.name, how });
       }
