@@ -1,6 +1,6 @@
-// Writes docs/configuration.md, the end of docs/backends.md and the schema of the configuration file from the one table of options in
+// Writes docs/configuration.md and the schema of the configuration file from the one table of options in
 // packages/config; test/repository/configuration-page.test.ts compares.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimitOptions } from '../../packages/config/dist/options/client-limit-options.js';
 import {
@@ -42,14 +42,24 @@ const groups = {
   failures: ['deadline', 'replayable', 'idempotencyTtl', 'hangTimeout', 'maxMemory', 'orphanTimeout', 'errorPages'],
   sessions: ['idle', 'absolute', 'adoptSessions', 'cookie', 'hostCookie', 'sessionHeader', 'secretFile'],
   storage: [...restOf(sessionLogOptions), 'storeFailureMode', 'connectRedis', 'allMachines'],
-  https: ['tlsCert', 'tlsKey', 'redirectPort', 'acmeWebroot', 'serverNames', 'redirectFrom', 'http2', 'tlsCiphers'],
+  https: [
+    'tlsCert',
+    'tlsKey',
+    'redirectPort',
+    'acmeWebroot',
+    'serverNames',
+    'redirectFrom',
+    'http2',
+    'tlsCiphers',
+    'responseHeader',
+  ],
   proxy: ['healthPath', 'keepAlive', 'proxyProtocol', 'behindFront'],
   files: ['static', 'spa', 'immutable', 'publish'],
   load: ['balancers', 'rebalance', 'compress', 'lane', 'sleepAfter'],
   monitor: [...restOf(logOptions), 'adminPort', 'adminHost', 'adminPlain'],
   clientLimits: restOf(clientLimitOptions),
   sessionLimits: restOf(sessionLimitOptions),
-  upstreams: restOf(poolOptions),
+  upstreams: restOf(poolOptions).filter((name) => name !== 'responseHeader'),
   pools: ['pools'],
   presets: ['preset'],
 };
@@ -96,9 +106,9 @@ const guides = {
   log: '[Logs](logs.md)',
   nodeRequests: "[Limit each node's requests](http.md#limit-each-nodes-requests)",
   sendTimeout: '[Slow clients](http.md#slow-clients)',
-  stickiness: '[Stickiness](#stickiness)',
-  versions: '[Versions](#versions)',
-  upstreamPath: '[Pools, paths and headers](#pools-paths-and-headers)',
+  stickiness: '[Stickiness](backends.md#stickiness)',
+  versions: '[Versions](backends.md#versions)',
+  upstreamPath: '[Pools, paths and headers](backends.md#pools-paths-and-headers)',
 };
 
 /**
@@ -116,7 +126,8 @@ const defaults = {
   nodeRequests: (value) => `${value}, for no limit`,
   sendTimeout: () => 'one hour; 30 s while the balancer is low on connections or memory',
   sessionLogBytes: () => 'a quarter of the memory',
-  log: () => '`pretty` on a terminal, otherwise `json`',
+  log: () =>
+    '`raw` in a service, even with `--preset production`; otherwise `pretty` on a terminal, and `json` elsewhere',
 };
 
 /** The page explains times, sizes and names once, so their examples are left out. */
@@ -187,7 +198,7 @@ The other options are grouped by task:
 - Your app: [start it](#start-the-app), [develop it](#develop), [restart and deploy it](#restart-deploy-and-stop), [handle failures](#handle-failures)
 - Sessions: [their lifetime and cookie](#set-the-lifetime-and-the-cookie-of-sessions), [where they are stored](#store-sessions), [their limits](#session-limits)
 - Traffic: [HTTPS](#serve-https), [a proxy in front](#run-behind-a-proxy), [more load](#serve-more-load), [monitoring](#monitor-the-cluster), [limits on clients](#client-limits)
-- Servers that Limpet does not start: [the options of upstreams and pools](backends.md#options)
+- Servers that Limpet does not start: [upstreams and pools](#upstreams-and-pools)
 
 ## The file
 
@@ -303,21 +314,16 @@ ${optionTable(groups.monitor)}
 [HTTP](http.md#limits) lists the limits that you cannot change.
 
 ${optionTable(groups.clientLimits)}
-`;
 
-const upstreamsHeading = '\n## Options\n';
+## Upstreams and pools
 
-/** `page` with new tables from the heading "Options" on. */
-export const backendsPage = (page) => `${page.split(upstreamsHeading)[0]}${upstreamsHeading}
-<!-- npm run docs writes the rest of this page from the table of options. -->
-
-You set these in the same way as [all other options](configuration.md). They apply to the servers in \`--upstream\`, and are the defaults for every pool.
+These options are for [load balancing existing servers](backends.md). They apply to the servers in \`--upstream\`, and are the defaults for every pool.
 
 ${optionTable([...groups.upstreams, ...groups.pools])}
 
 ### Keys of a pool
 
-A pool accepts \`upstream\`, the options above, and these keys:
+A pool accepts \`upstream\`, \`responseHeader\`, the options above, and these keys:
 
 ${table(ownFields, oneName)}
 
@@ -351,6 +357,5 @@ export const schemaFile = () => `${JSON.stringify(configSchema, null, 2)}\n`;
 const fileOf = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(fileOf('docs/configuration.md'), configurationPage());
-  writeFileSync(fileOf('docs/backends.md'), backendsPage(readFileSync(fileOf('docs/backends.md'), 'utf8')));
   writeFileSync(fileOf('packages/limpet/config.schema.json'), schemaFile());
 }

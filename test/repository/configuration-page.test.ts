@@ -5,10 +5,10 @@ import { Ajv } from 'ajv';
 import { describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { readConfigFile } from '../../packages/config/src/options/config-file.ts';
-import { configKeys, configSchema, options } from '../../packages/config/src/options/options.ts';
+import { configKeys, configSchema, flagOf, optionNames, options } from '../../packages/config/src/options/options.ts';
 import { resolveOptions } from '../../packages/config/src/options/resolve-options.ts';
 // @ts-expect-error: a script without types
-import { backendsPage, configurationPage, schemaFile } from '../../scripts/pages/write-configuration.mjs';
+import { configurationPage, schemaFile } from '../../scripts/pages/write-configuration.mjs';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const page = read('docs/configuration.md');
@@ -21,10 +21,13 @@ const problemsOf = (values: Record<string, unknown>): readonly string[] =>
     .problems;
 
 describe('the page of options', () => {
-  test('equals what `npm run docs` writes, and so do the options of upstreams and the schema', () => {
+  test('equals what `npm run docs` writes, and so does the schema', () => {
     expect(page).toBe(configurationPage());
-    expect(backends).toBe(backendsPage(backends));
     expect(read('packages/limpet/config.schema.json')).toBe(schemaFile());
+  });
+
+  test('has a row for every option', () => {
+    expect(optionNames.map(flagOf).filter((flag) => !page.includes(`\n| \`${flag}\` |`))).toEqual([]);
   });
 
   test('has only examples that the commands and the schema accept', () => {
