@@ -132,6 +132,9 @@ test("the demo's button kills the visitor's node, and the next page comes from t
   expect((await user.get('/overview')).body).not.toContain(token);
   expect((await user.post('/kill', '', { headers })).status).toBe(404);
 
+  const signedOut = await fetchOnce(`${cluster.url}/kill`, { method: 'POST' });
+  expect([signedOut.status, signedOut.body]).toEqual([403, expect.stringContaining('Not killed: you are signed out.')]);
+
   const waited = await user.get((await user.post('/kill')).headers.location ?? '');
   expect(waited.headers.location).toBe('/overview');
   await waitUntil(async () => (await user.get('/api/me')).json().node !== node);

@@ -239,6 +239,7 @@ test('no state: any node serves, the page shows the size of the cookie, and the 
     `Any node can serve you: your session is in an encrypted cookie of ${size} bytes.`,
   );
   const panel = await textOf(page, '.cluster');
+  expect(panel).toContain('only when you submit a form, so viewing pages does not extend your session');
   const readPoll = async (): Promise<string> => (await (await page.waitForResponse('**/api/me')).json()).node;
   const named = /Kill (n\d)/.exec(panel)?.[1];
   await waitUntil(async () => (await readPoll()) !== named, { what: 'another node' });

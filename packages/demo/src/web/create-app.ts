@@ -12,7 +12,7 @@ import { type Ledger, openLedger } from '../bank/ledger.ts';
 import { apiRoutes, counterRoutes } from './api-routes.ts';
 import { killRoutes } from './kill-routes.ts';
 import { openPage } from './layout.ts';
-import { pageRoutes, refuseOtherAccount } from './page-routes.ts';
+import { pageRoutes, requireSameAccount } from './page-routes.ts';
 import { failurePage } from './pages.ts';
 import { startClock } from './response-meta.ts';
 import { keepSealedCookie } from './sealed-views.ts';
@@ -100,7 +100,7 @@ export function createApp(ledger: Ledger = openLedger()): Express {
   app.use(express.json({ limit }), express.urlencoded({ extended: false, limit }));
   app.use(keepSealedCookie, session());
   app.use('/api', counterRoutes(), apiRoutes(ledger));
-  app.post('/kill', refuseOtherAccount('Not killed'));
+  app.post('/kill', requireSameAccount('Not killed'));
   app.use(killRoutes(), pageRoutes(ledger));
   app.use(notFound, failed);
   return app;

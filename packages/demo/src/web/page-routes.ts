@@ -47,7 +47,7 @@ function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
 }
 
 /** Refuses a form whose user has signed in as someone else since it was opened. `undone` says what has not happened. */
-export const refuseOtherAccount =
+const refuseOtherAccount =
   (undone: string): RequestHandler =>
   (req, res, next) => {
     const { account } = sessionOf(req);
@@ -58,7 +58,7 @@ export const refuseOtherAccount =
   };
 
 /** Also refuses a form whose user has signed out. */
-const requireSameAccount =
+export const requireSameAccount =
   (undone: string): RequestHandler =>
   (req, res, next) => {
     if (sessionOf(req).account !== undefined) refuseOtherAccount(undone)(req, res, next);
