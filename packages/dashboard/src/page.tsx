@@ -5,7 +5,7 @@ import { ActionDialog } from './actions/action-dialog.tsx';
 import type { ActionHandler, PendingAction } from './actions/preview.ts';
 import { nodesHoldSessions } from './actions/preview.ts';
 import { Charts } from './charts/charts.tsx';
-import { apiPost, token, wasTokenRefused } from './live/api.ts';
+import { apiPost, token, useRefusal, wasTokenRefused } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
 import type { LiveState } from './live/stream.ts';
 import { AppMemory } from './panels/app-memory.tsx';
@@ -25,7 +25,7 @@ import { type Theme, useTheme } from './style/theme.ts';
 export function Page({ live }: { live: LiveState }) {
   const [theme, turnTheme] = useTheme();
   const [asked, setAsked] = useState<PendingAction | null>(null);
-  const [refusal, setRefusal] = useState<string | null>(null);
+  const [refusal, setRefusal] = useRefusal();
   const { snapshot, link } = live;
   // The log dialog sends the token with each poll, and after a lost connection another cluster may have the port.
   const isDialogOpen = asked !== null && (asked.kind !== 'logs' || link === 'live');

@@ -326,6 +326,64 @@ test('an open tab keeps its token over a restart, and does not send it to anothe
   expect(other.output()).not.toContain('wrong token');
 });
 
+test('drops the timeline of the previous run, also if the new run has no events', async () => {
+  const page = await openMock(4, laptop);
+  await page.route('**/api/timeline', (route) => route.fulfill({ json: { happenings: [] } }));
+  // A new token makes the page connect again.
+  await page.evaluate(() => (location.hash = 'token=next'));
+  await page.getByText('There are no events yet').waitFor();
+});
+
+test.each(['Scale', 'logs n1'])('drops the refusal of a token in "%s" when the tab signs in', async (button) => {
+  const page = await openPage({ viewport: laptop }, '');
+  onTestFinished(() => page.close());
+  await page.getByRole('button', { name: button }).click();
+  await page.getByLabel('Token').fill('not the one');
+  await page.keyboard.press('Enter');
+  const refusal = page.getByText('This is not the token');
+  await refusal.waitFor();
+  await page.goto(`${cluster.adminUrl}/#token=${token}`);
+  await refusal.waitFor({ state: 'detached' });
+  await page.getByLabel('Token').waitFor({ state: 'detached' });
+});
+
+test.each([1280, 800, phone.width])("shows the app's name beside a long headline at %i px", async (width) => {
+  const snapshot = busySnapshot(4);
+  const abandonedRestart = `the restart has stopped, because n2 did not start: ${'a long reason, '.repeat(12)}and its end`;
+  const mock = await serveSnapshot({ ...snapshot, status: { ...snapshot.status, abandonedRestart } });
+  onTestFinished(mock.close);
+  const page = await openUrl(mock.url, { viewport: { width, height: 800 } });
+  onTestFinished(() => page.close());
+  await page.locator('.safety', { hasText: 'and its end' }).waitFor();
+  const isWhole = (element: Element): boolean => element.scrollWidth <= element.clientWidth;
+  for (const part of ['.app', '.safety', 'html']) expect(await page.locator(part).evaluate(isWhole), part).toBe(true);
+});
+
+const hangingApp = `
+  import { createServer } from 'node:http';
+  createServer((req, res) => (req.url === '/hang' ? res.write('begun') : res.end())).listen(process.env.PORT);`;
+
+test('shows that the traffic has ended while a stop waits for a request', async () => {
+  const folder = await folderWithPool();
+  const app = join(folder, 'app.mjs');
+  writeFileSync(app, hangingApp);
+  const own = await startCluster({ app, folder, nodes: 1, flags: ['--stop-timeout', '10m'] });
+  const page = await openUrl(own.adminUrl, { viewport: laptop });
+  onTestFinished(() => page.close());
+  const hanging = await fetch(`${own.url}/hang`);
+  const readRate = (): Promise<string | null> => page.locator('.figure').first().textContent();
+  await waitUntil(async () => {
+    await Promise.all(Array.from({ length: 20 }, () => fetchOnce(own.url)));
+    return Number(await readRate()) >= 5;
+  });
+  const stopped = own.stop();
+  await page.getByText('The cluster is stopping').waitFor();
+  await waitUntil(async () => (await readRate()) === '0', { what: 'a rate of 0' });
+  expect(await page.locator('.lost').count()).toBe(0);
+  await hanging.body?.cancel();
+  await stopped;
+});
+
 test('replaces the chart of requests without an error when a ninth node leaves no room for its bands', async () => {
   const page = await openPage({ viewport: laptop });
   const chart = page.getByRole('img', { name: 'Requests in the last 3 min' }).locator('canvas');

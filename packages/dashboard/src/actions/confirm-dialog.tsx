@@ -1,6 +1,15 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type ApiResult, apiGet, apiPost, dropRefusedToken, keepToken, token, tokenInAddress } from '../live/api.ts';
+import {
+  type ApiResult,
+  apiGet,
+  apiPost,
+  dropRefusedToken,
+  keepToken,
+  token,
+  tokenInAddress,
+  useRefusal,
+} from '../live/api.ts';
 import type { ActionPreview } from './preview.ts';
 
 /** An action counts as accepted after this long without a refusal, because a kill responds only after the whole failover. */
@@ -23,8 +32,7 @@ export function ConfirmDialog({
 }: DialogContext & { preview: ActionPreview; children?: ComponentChildren }) {
   const { title, says, warning, button, isDestructive, request } = preview;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [refusal, setRefusal] = useState<string | null>(null);
-  const [asksToken, setAsksToken] = useState(token() === null);
+  const [refusal, setRefusal] = useRefusal();
   const [isSending, setIsSending] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
 
@@ -47,7 +55,6 @@ export function ConfirmDialog({
   };
   const refuse = (answer: ApiResult<unknown> & { readonly ok: false }): void => {
     if (answer.needsToken) dropRefusedToken();
-    setAsksToken(token() === null);
     setRefusal(answer.why);
   };
 
@@ -60,7 +67,7 @@ export function ConfirmDialog({
           <p key={text}>{text}</p>
         ))}
         {warning !== null && <p class="warning">{warning}</p>}
-        {asksToken && <TokenField runDir={runDir} />}
+        {token() === null && <TokenField runDir={runDir} />}
         {refusal !== null && (
           <p class="warning" role="alert">
             {refusal}

@@ -1,6 +1,6 @@
 import type { LogTail } from '@limpet/supervisor';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { token, usePolled } from '../live/api.ts';
+import { token, usePolled, useRefusal } from '../live/api.ts';
 import { signIn, TokenField } from './confirm-dialog.tsx';
 
 const linesMax = 500;
@@ -8,7 +8,7 @@ const pollMs = 2_000;
 
 export function LogDialog({ node, runDir, close }: { node: string; runDir: string; close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [refusal, setRefusal] = useState<string | null>(null);
+  const [refusal, setRefusal] = useRefusal();
   useEffect(() => dialog.current?.showModal(), []);
   const known = token();
   const submit = async (event: SubmitEvent): Promise<void> => {

@@ -73,6 +73,17 @@ export async function acceptedToken(): Promise<string | undefined> {
 
 export const watchToken = (changed: () => void): void => addEventListener(key, changed);
 
+/** Why a request was refused. Signing in clears the reason, because it may be about the former token. */
+export function useRefusal(): readonly [string | null, (why: string | null) => void] {
+  const [refusal, setRefusal] = useState<string | null>(null);
+  useEffect(() => {
+    const clear = (): void => void (token() !== null && setRefusal(null));
+    addEventListener(key, clear);
+    return () => removeEventListener(key, clear);
+  }, []);
+  return [refusal, setRefusal];
+}
+
 export type ApiResult<T> =
   { readonly ok: true; readonly body: T } | { readonly ok: false; readonly needsToken: boolean; readonly why: string };
 

@@ -24,6 +24,8 @@ export function subscribe(changed: (live: LiveState) => void): void {
   let live: LiveState = { link: 'connecting', isSignedIn: false, snapshot: null, happenings: [], points: [] };
   let connection = new AbortController();
   let timer = 0;
+  /** The events of this connection. Those of an earlier one may be from another run of the cluster. */
+  let streamed: readonly Happening[] = [];
   const set = (part: Partial<LiveState>): void => {
     live = { ...live, ...part };
     changed(live);
@@ -43,6 +45,7 @@ export function subscribe(changed: (live: LiveState) => void): void {
     } else if (event === 'happening') {
       const happening: Happening = JSON.parse(data);
       const { report } = happening;
+      streamed = withHappening(streamed, happening).slice(-happeningsMax);
       const snapshot = live.snapshot && report ? withDeath(live.snapshot, report) : live.snapshot;
       set({ snapshot, happenings: withHappening(live.happenings, happening).slice(-happeningsMax) });
     }
@@ -55,7 +58,7 @@ export function subscribe(changed: (live: LiveState) => void): void {
     if (history.ok) set({ points: history.body.points.slice(-pointsMax) });
     if (!past.ok) return;
     const { happenings } = past.body;
-    const newer = live.happenings.filter(({ id }) => id > (happenings.at(-1)?.id ?? 0));
+    const newer = streamed.filter(({ id }) => id > (happenings.at(-1)?.id ?? 0));
     set({ happenings: newer.reduce(withHappening, happenings).slice(-happeningsMax) });
   };
 
@@ -63,6 +66,7 @@ export function subscribe(changed: (live: LiveState) => void): void {
     connection.abort();
     connection = new AbortController();
     const { signal } = connection;
+    streamed = [];
     schedule(retry, silentMs);
     const response = (await checkToken())
       ? await fetch('/api/events', { headers: authorizationOf(token()), signal }).catch(() => null)
