@@ -42,6 +42,7 @@ export function startReports(
       use: use(),
       ...stats,
       ...(appSessions && { appSessions }),
+      ...(findings.isStoreUnused && { isStoreUnused: true as const }),
       appMemory: memory.current,
     });
   };

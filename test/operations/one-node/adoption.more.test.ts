@@ -5,6 +5,7 @@ import { Client } from '../../support/client.ts';
 import { startCluster } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
 import { movedTo } from '../../support/full-stop.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { command, folderWith, startByDefault } from './app-folder.ts';
 
 /** Its accounts are numbered, and end with its process. */
@@ -43,7 +44,7 @@ test('neither a scale nor a reload turns adoption on, and both say so', async ()
   expect(await cluster.status()).toMatchObject({ appSessions: { keptIn: 'memory' } });
 });
 
-test('adopted sessions stay whole through a start without the flag, which names it', async () => {
+test('adopted sessions stay whole through a start without the flag, which names it and does not count them', async () => {
   const folder = folderWith(app);
   const first = await startByDefault(folder, { flags: adopting });
   const ann = new Client(first.url);
@@ -56,6 +57,11 @@ test('adopted sessions stay whole through a start without the flag, which names 
   expect(second.output()).toMatch(/stay stored.*--adopt-sessions on/);
   const cookie = [...ann.cookies].map((pair) => pair.join('=')).join('; ');
   expect(await (await fetch(`${second.url}/visit`, { headers: { cookie } })).text()).toBe('1');
+  expect((await second.status()).nodes).toMatchObject([{ sessions: { primary: 0 } }]);
+  expect((await command(second, 'status')).stdout).not.toMatch(/\b1 session\b/);
+  await second.kill('n1');
+  await waitUntil(async () => (await second.status()).lastDeaths.length > 0);
+  expect((await second.status()).lastDeaths).toMatchObject([{ sessions: null, ownSessions: 'memory' }]);
   await second.stop();
 
   const asIs = await startCluster({ app: 'node app.cjs', folder, nodes: 'default', flags: ['--as-is'] });

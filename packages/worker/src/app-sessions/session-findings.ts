@@ -42,6 +42,7 @@ export class SessionFindings {
   /** Null: several middlewares have this cookie, as for tenants, so no secret stands for it. */
   readonly #unadoptedSecrets = new Map<string, (() => readonly string[]) | null>();
   #isAppReady = false;
+  #usesStore = false;
   readonly #clusterCookie: string;
   #changed: () => void = () => {};
   #checkStore: OwnStoreCheck = () => {};
@@ -70,6 +71,7 @@ export class SessionFindings {
 
   /** The app calls `session()` or `limpet()`. */
   imported(): void {
+    this.#usesStore = true;
     this.#add(limpetKey, { keptIn: 'limpet', warning: null });
   }
 
@@ -82,7 +84,13 @@ export class SessionFindings {
     return this.#found.get(limpetKey)?.keptIn === 'limpet';
   }
 
+  /** Whether the app has shown sessions, and keeps none of them in the cluster's store. */
+  get isStoreUnused(): boolean {
+    return this.#found.size > 0 && !this.#usesStore;
+  }
+
   adopted(name: string, isKnown: boolean): void {
+    this.#usesStore = true;
     this.#add(name, isKnown ? { keptIn: 'limpet', warning: null } : null);
   }
 
