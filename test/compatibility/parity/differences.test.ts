@@ -7,7 +7,7 @@ const read = (path: string): string => readFileSync(new URL(path, import.meta.ur
 
 describe('the manual', () => {
   test('lists exactly the differences that the tests expect', () => {
-    const listed = tableUnder(read('../../../docs/compatibility.md'), '## Intended differences').slice(2);
+    const listed = tableUnder(read('../../../docs/process-rules.md'), '## Intended differences').slice(2);
     const expected = readdirSync(new URL('.', import.meta.url))
       .filter((name) => name.endsWith('.more.test.ts'))
       .flatMap((name) => [...read(name).matchAll(/expectDifference\(\s*'([^']+)'/g)].map(([, subject]) => subject));

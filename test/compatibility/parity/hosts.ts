@@ -95,7 +95,7 @@ export async function expectSame<T>(hosts: readonly Host[], observe: Observe<T>)
   return seen.node as T;
 }
 
-/** Expects an intended difference. `subject` is the first cell of its row in docs/compatibility.md, which differences.test.ts checks. */
+/** Expects an intended difference. `subject` is the first cell of its row in docs/process-rules.md, which differences.test.ts checks. */
 export async function expectDifference<T>(
   subject: string,
   hosts: readonly Host[],

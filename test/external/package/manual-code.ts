@@ -11,4 +11,4 @@ export const blocksOf = (page: string, ...languages: readonly string[]): readonl
     .map(([, language, code = '']) => (language === 'diff' ? code.replace(/^-.*\n|^[+ ]/gm, '') : code));
 
 /** The lines that the manual adds to Jest's configuration. */
-export const jestLines: { readonly transform: object } = JSON.parse(blocksOf('sessions.md', 'json')[0] ?? '');
+export const jestLines: { readonly transform: object } = JSON.parse(blocksOf('session-rules.md', 'json')[0] ?? '');

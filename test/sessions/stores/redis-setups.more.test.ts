@@ -23,7 +23,7 @@ import { temporaryFolder } from '../../support/cluster.ts';
 import { runCommand } from '../../support/command.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
-const page = readFileSync(new URL('../../../docs/stores.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/session-rules.md', import.meta.url), 'utf8');
 
 /** The ACL rules that the page gives in this row of its table. */
 const rulesFor = (row: string): string[] =>

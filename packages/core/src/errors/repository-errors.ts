@@ -80,4 +80,4 @@ export const repositoryTable = {
 export const storeRemedyOf = (why: string): string =>
   /\b(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|does not reply)\b/.test(why)
     ? 'check that the server is running, and that the URL has its host and port'
-    : 'check the URL and its password, and that Redis allows this user the commands that docs/stores.md lists';
+    : 'check the URL and its password, and that Redis allows this user the commands that docs/session-rules.md#acl-rules lists';

@@ -19,7 +19,7 @@ const isServed: Allowance = (node, limpet) =>
   (!hasBody(node) || node.app.every((event) => limpet.app.includes(event))) &&
   (limpet.response?.startsWith(`200 ${limpet.id} `) ?? true);
 
-/** The intended differences, by the first cell of their row in docs/compatibility.md. differences.test.ts checks that. */
+/** The intended differences, by the first cell of their row in docs/process-rules.md. differences.test.ts checks that. */
 export const intended = {
   /** Node has dropped a request that was sent whole, or its response, and Limpet has not. */
   'clients that close': ((node, limpet) =>

@@ -17,7 +17,7 @@ export interface Site {
   readonly url: string;
   /** Kills a worker, and resolves when it is back. */
   readonly kill?: () => Promise<void>;
-  /** For how long a user's worker may miss a change that somebody else has made to the session (docs/stores.md). */
+  /** For how long a user's worker may miss a change that somebody else has made to the session (docs/session-rules.md). */
   readonly staleMs?: number;
 }
 
