@@ -74,6 +74,8 @@ export const otherParts: Readonly<Record<string, Part>> = {
     'redis-server',
     'memcached',
     'tmux',
+    'curl',
+    'jq',
     'ip',
   ]),
   simulation: {

@@ -27,7 +27,7 @@ const restOf = (part) => Object.keys(part).filter((name) => !commonOptions.inclu
 /** The options under each heading of the page. */
 const groups = {
   first: commonOptions,
-  app: ['job', 'nodeArgs', 'asIs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
+  app: ['job', 'notify', 'nodeArgs', 'asIs', 'appPort', 'waitReady', 'readyPath', 'readyTimeout', 'startTogether'],
   develop: ['watchIgnore', 'inspect', 'inspectPort'],
   deploy: [
     'drainTime',

@@ -31,6 +31,7 @@ import { kill } from './commands/kill.ts';
 import { logs } from './commands/logs.ts';
 import { maintenance } from './commands/maintenance.ts';
 import { move } from './commands/move.ts';
+import { notify } from './commands/notify.ts';
 import { pause } from './commands/pause.ts';
 import { receive } from './commands/receive.ts';
 import { reload } from './commands/reload.ts';
@@ -59,7 +60,7 @@ import { adviseForService, wakeFor } from './steps/sleep.ts';
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, maintenance, run, upgrade, check, service],
   'Deploy a version': [deploy, rollback, canary, receive],
-  'See what happens': [status, top, dashboard, logs, sessions, session, why, curl],
+  'See what happens': [status, top, dashboard, logs, notify, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],
   'Try failures': [kill, pause, resume, drill, compare],
   'Set up your shell': [completionOf(() => commands)],

@@ -40,6 +40,7 @@ export * from './protocol/counters.ts';
 export * from './protocol/headers.ts';
 export * from './protocol/listener-settings.ts';
 export * from './protocol/messages.ts';
+export * from './protocol/problems.ts';
 export * from './protocol/release.ts';
 export * from './protocol/shown-status.ts';
 export * from './protocol/store.ts';

@@ -1,35 +1,17 @@
-import { X509Certificate } from 'node:crypto';
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
+import { dayMs, tlsFixture, writeCertificate } from '../../support/dated-certificate.ts';
 import { OpenApiCoverage } from '../../support/openapi.ts';
 import { eventOf, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { fetchAdmin } from '../../support/status.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/tls/${name}`, import.meta.url));
-const dayMs = 86_400_000;
-const digitsOf = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19).replace(/\D/g, '')}Z`;
-
-/** Writes a fixture with other dates: 90 days, of which `leftMs` are left. A server does not check its own certificate's signature. */
-function writeCertificate(file: string, leftMs: number, name = 'one'): number {
-  const { raw, validFrom, validTo } = new X509Certificate(readFileSync(fixture(`${name}.cert.pem`)));
-  const untilMs = 1_000 * Math.ceil((Date.now() + leftMs) / 1_000);
-  // The fixtures begin with a year of two digits, and end with one of four.
-  raw.write(digitsOf(untilMs - 90 * dayMs).slice(2), raw.indexOf(digitsOf(Date.parse(validFrom)).slice(2)));
-  raw.write(digitsOf(untilMs), raw.indexOf(digitsOf(Date.parse(validTo))));
-  writeFileSync(`${file}.new`, new X509Certificate(raw).toString());
-  renameSync(`${file}.new`, file);
-  return untilMs;
-}
-
 test('the log, the status, the metrics and limpet check show when the certificate that is served expires', async () => {
   const folder = temporaryFolder();
   const file = join(folder, 'shop "1".pem');
-  const flags = ['--tls-cert', file, '--tls-key', fixture('one.key.pem')];
+  const flags = ['--tls-cert', file, '--tls-key', tlsFixture('one.key.pem')];
   const untilMs = writeCertificate(file, 14 * dayMs);
   const soon = `the certificate from ${file} expires on ${new Date(untilMs).toISOString().slice(0, 10)}`;
   const check = () => runLimpet(['check', ...flags], { folder });

@@ -24,6 +24,7 @@ import {
 import { attempt } from '@limpet/core';
 import { consumeEndpoint } from '@limpet/drill/endpoint';
 import { adviseOnCertbotFiles, assertDataIsInPlace } from '@limpet/service';
+import { StartObserver } from '../notify/start-observer.ts';
 import {
   type ClusterLog,
   filterByLevel,
@@ -70,17 +71,19 @@ export const start: Command = {
     ['limpet start app.js --node-args "--max-old-space-size=512"', 'arguments for node itself'],
   ],
   async run(call) {
-    const outcome = await serve(call).catch(async (error: unknown) => {
-      await refuseClients(call);
+    const observer = new StartObserver(call);
+    const outcome = await serve(call, observer).catch(async (error: unknown) => {
+      await Promise.all([refuseClients(call), observer.end(true)]);
       throw error;
     });
+    await observer.end(outcome === 'failed');
     if (outcome !== 'failed') return outcome;
     await refuseClients(call);
     return 1;
   },
 };
 
-async function serve(call: Invocation): Promise<number | 'failed'> {
+async function serve(call: Invocation, observer: StartObserver): Promise<number | 'failed'> {
   assertDataIsInPlace(call.environment.LIMPET_SERVICE_NAME);
   const wanted = await readWanted(call, true);
   if (wanted.settings.sleepAfter !== null && countPassedSockets(call.environment) === 0)
@@ -111,7 +114,15 @@ async function serve(call: Invocation): Promise<number | 'failed'> {
       release && pushed ? moveToRelease(call, release, pushed) : { ...call, folder: resolveLink(call.folder, release) };
     return readWanted(again, wanted.app !== null).then(withNotes);
   };
-  return await runCluster(withNotes(wanted), readAgain, planner, log, call.screen, openJobReader(call, wanted));
+  return await runCluster(
+    withNotes(wanted),
+    readAgain,
+    planner,
+    log,
+    call.screen,
+    openJobReader(call, wanted),
+    observer,
+  );
 }
 
 /** Runs beside the start, which a large site would otherwise delay. */

@@ -2,7 +2,7 @@ import { clientCommand, findRunDir } from '@limpet/cli-base/line/command';
 import { formatError } from '@limpet/cli-base/terminal/screen';
 import { LimpetError } from '@limpet/core';
 import { findFrontWarnings, findUpgradeWarnings, readServices, warnOfOpenFolder } from '@limpet/service';
-import { formatStatus, formatUnsupervised, isUpgrading } from '../output/format-status.ts';
+import { formatProblems, formatStatus, formatUnsupervised, isUpgrading } from '../output/format-status.ts';
 import { printAsleep } from '../steps/sleep.ts';
 
 export const status = clientCommand({
@@ -27,7 +27,12 @@ export const status = clientCommand({
         const warnings = isUpgrading(found) ? [] : await findUpgradeWarnings(runDir);
         const service = readServices().find((one) => one.runDir === runDir);
         const ofService = [...findFrontWarnings(service), ...warnOfOpenFolder(service)];
-        call.screen.lines([...formatStatus({ ...found, admin: { url } }), ...ofService, ...warnings]);
+        call.screen.lines([
+          ...formatStatus({ ...found, admin: { url } }),
+          ...ofService,
+          ...warnings,
+          ...formatProblems(found),
+        ]);
       }
       return 0;
     } catch (error) {

@@ -1,7 +1,13 @@
 import { formatTable } from '@limpet/cli-base/terminal/layout';
 import { ago, count, formatAge, formatShare } from '@limpet/cli-base/terminal/units';
-import { ownSessionsText } from '@limpet/core';
-import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
+import {
+  type CurrentProblem,
+  findCurrentProblems,
+  findOutsideProblems,
+  ownSessionsText,
+  type ProblemKind,
+} from '@limpet/core';
+import type { NodeStatus, OutsideStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
 import { formatJobs } from './format-jobs.ts';
 import { formatPools, formatVersions } from './format-pools.ts';
 import { describeUnsettled, explainUncounted, formatSessionLog } from './format-sessions.ts';
@@ -135,6 +141,22 @@ function formatMaintenance({ maintenance }: ShownStatus): readonly string[] {
       ? 'MAINTENANCE: everybody gets 503, because its record cannot be read. limpet maintenance on makes a new link, and limpet maintenance off opens the site'
       : `MAINTENANCE for ${formatAge(Date.now() - maintenance.sinceMs)}: visitors get 503. limpet maintenance off opens the site`,
   ];
+}
+
+/** The last lines of `limpet status`. The lines above them have the details. */
+export const formatProblems = (status: Status): readonly string[] =>
+  formatProblemLines(findCurrentProblems(status, Date.now()), status);
+
+/** The same for a site that is asleep. */
+export const formatOutsideProblems = (status: OutsideStatus): readonly string[] =>
+  formatProblemLines(findOutsideProblems(status), status);
+
+function formatProblemLines(problems: readonly CurrentProblem[], { notifyFailure }: OutsideStatus): readonly string[] {
+  const adviceOf = (kind: ProblemKind): string => {
+    if (kind.startsWith('backup-')) return ': see journalctl -u limpet-backup';
+    return kind === 'notify-failed' && notifyFailure ? ` ${ago(notifyFailure.atMs)}: run limpet notify --test` : '';
+  };
+  return problems.length === 0 ? [] : ['', ...problems.map(({ kind, text }) => `problem: ${text}${adviceOf(kind)}`)];
 }
 
 /** The last rollback, and the deploy that has succeeded since. */

@@ -7,6 +7,7 @@ import { sleepExitCode } from '@limpet/service';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
 import { watchForChange } from '../auto-restart/watch-app.ts';
+import type { StartObserver } from '../notify/start-observer.ts';
 import { isUnsaved, type StdoutLog } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
 import { hintWhenNotReady } from '../output/start-progress.ts';
@@ -95,6 +96,7 @@ export async function runCluster(
   log: StdoutLog,
   screen: Screen,
   readJobs: ((release: string) => Promise<Config['job']>) | null,
+  observer: StartObserver,
 ): Promise<number | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
   const stopping = new AbortController();
@@ -139,6 +141,7 @@ export async function runCluster(
     screen.progress(null);
     log.event(event);
     hintAtListen(event);
+    observer.onEvent(event);
     if (event.kind === 'reloaded') autoRestart?.applySettings(wanted);
     if (event.kind === 'ready') notifyReady(process.env, warn);
     // systemd and Docker learn the outcome of a stop only from the exit code.
@@ -153,12 +156,14 @@ export async function runCluster(
   };
   const planAgain = async (release?: string): Promise<Config> => {
     wanted = await readAgain(release);
+    await observer.prepare(wanted, warn);
     return planner.plan(wanted);
   };
 
   /** Resolves with undefined if `signal` has ended the start. */
   const start = async (signal = stopping.signal): Promise<Cluster | undefined> => {
     failure = undefined;
+    await observer.prepare(wanted, warn);
     return await startCluster(planner.plan(wanted), onEvent, signal, planAgain, forced.signal, readJobs)
       .catch((error: unknown) => (signal.aborted ? undefined : Promise.reject(failure ?? error)))
       .finally(() => screen.progress(null));
@@ -189,6 +194,7 @@ export async function runCluster(
   try {
     cluster = await (first.settings.watch && first.app !== null ? startWhenFixed(first.app.file) : start());
     cluster?.paceOutput(log.isBehind);
+    if (cluster !== undefined) observer.attach(cluster);
     if (stopping.signal.aborted) void cluster?.stop();
     else if (cluster !== undefined && first.app !== null) {
       autoRestart = new AutoRestart(cluster, first.app.file, log.info);

@@ -6,6 +6,7 @@ import {
   domainsOf,
   findFrontWarnings,
   keepAwake,
+  readLastBackup,
   readServices,
   readSleepPhase,
   type Service,
@@ -13,13 +14,14 @@ import {
   wake,
   warnOfOpenFolder,
 } from '@limpet/service';
+import { formatOutsideProblems } from '../output/format-status.ts';
 
 /* What the commands that talk to a cluster do on a site with `--sleep-after`. */
 
 /** These only look, or deal with sleep themselves. Every other command wakes the site, and keeps it awake while it runs. */
 const leaveAsleep: readonly string[] = ['status', 'logs', 'top', 'dashboard', 'upgrade'];
 /** These need no cluster, but keep one awake. */
-const keepOnly: readonly string[] = ['run'];
+const keepOnly: readonly string[] = ['run', 'notify'];
 
 const findService = (runDir: unknown): Service | undefined =>
   attempt(readServices, []).find((service) => service.runDir === runDir);
@@ -47,11 +49,14 @@ export async function printAsleep(call: Invocation, runDir: string): Promise<boo
   await waitWhile(service, 'falling-asleep');
   const sinceMs = asleepSince(service);
   if (sinceMs === null) return false;
+  const backup = readLastBackup(service.name);
+  const notifyFailure = (await import('../notify/ledger-file.ts')).readLedger(runDir).failure;
   const [domain] = domainsOf(service);
   printResult(call, { asleep: { sinceMs } }, [
     `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
     ...findFrontWarnings(service),
     ...warnOfOpenFolder(service),
+    ...formatOutsideProblems({ ...(backup && { backup }), ...(notifyFailure && { notifyFailure }) }),
   ]);
   return true;
 }

@@ -5,6 +5,7 @@ import { explainOutage, summarize } from './summary.ts';
 
 const dead = nodeOf('n1', { health: 'dead', reason: 'exit 1' });
 const second = nodeOf('n2');
+const abandonedRestart = 'the restart has stopped at n1: n1 does not start: SyntaxError';
 const failed = (id: string, more: Partial<JobStatus> = {}) =>
   ({ id, schedule: '@daily', failure: 'why', ...more }) as JobStatus;
 
@@ -27,9 +28,30 @@ test.each<[string, Partial<Status>, boolean, string]>([
     'two jobs',
     { jobs: [failed('j1', { schedule: null }), failed('j2')] },
     true,
-    'Jobs: j1 keeps failing and j2 has failed',
+    'The job j1 keeps failing · The job j2 has failed',
   ],
-  ['many jobs', { jobs: ['a', 'b', 'c', 'd'].map((id) => failed(id)) }, true, '4 jobs have failed or are overdue'],
+  [
+    'many jobs',
+    { jobs: ['a', 'b', 'c', 'd'].map((id) => failed(id)) },
+    true,
+    'The job a has failed · The job b has failed · 2 more problems',
+  ],
+  ['requests that fail', { recentRequests: { failingForMs: 0 } }, true, 'Most requests are failing'],
+  ['a restart that has stopped, whose node serves again', { abandonedRestart }, false, 'Sessions survive a crash'],
+  [
+    'a dead node and a failed job after such a restart',
+    { abandonedRestart, nodes: [nodeOf('n1'), { ...dead, id: 'n2' }], jobs: [failed('j1')] },
+    true,
+    '1 of 2 nodes down · The job j1 has failed',
+  ],
+  ['a site of only files', { nodes: [], pools: [] }, false, 'The files are being served'],
+  ['a failed backup', { backup: { outcome: 'incomplete', isOverdue: true } }, true, 'The last backup is incomplete'],
+  [
+    'an old backup',
+    { backup: { outcome: 'complete', isOverdue: true } },
+    true,
+    'The last backup is older than two days',
+  ],
   ['a crashed node', { nodes: [dead, nodeOf('n2')] }, true, '1 of 2 nodes down'],
   [
     'a drained upstream is stopped',

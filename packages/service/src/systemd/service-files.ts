@@ -55,6 +55,8 @@ const ifOrphans = '[ -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0';
 const ifNotRun =
   '[ ! -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0; case $$EXIT_STATUS in 2??) ;; 1) [ ! -e "$$1" ] || exit 0 ;; *) exit 0 ;; esac';
 
+const ifNotifying = '[ "$$SERVICE_RESULT" != success ] && [ -e "$$LIMPET_RUN_DIR/notify-command.sh" ] || exit 0';
+
 /** The exit code of a supervisor that has fallen asleep. */
 export const sleepExitCode = 75;
 
@@ -136,6 +138,8 @@ ExecStopPost=/bin/sh -c '[ "$$SERVICE_RESULT" = success ] || sleep 1'
 ExecStopPost=/bin/sh -c '${ifOrphans}; ! systemctl list-jobs %n | grep -qE " (stop|restart) " || exec "$$@"' - ${limpet('stop')}
 # Limpet fails the waiting requests when its start fails. If Node or Limpet itself could not run, closing the port does that.
 ExecStopPost=+/bin/sh -c '${ifNotRun}; PATH=${systemPath}; systemctl --job-mode=ignore-dependencies stop %N.socket' - ${commandLine([command])}
+# With --notify, Limpet leaves a script that tells the owner if Node or Limpet itself cannot run.
+ExecStopPost=-/bin/sh -c '${ifNotifying}; exec /bin/sh "$$LIMPET_RUN_DIR/notify-command.sh" "$$@"' - ${limpet('--version')}
 ${sleep.service}# One worker that the kernel ends for its memory is replaced; the others are not to be stopped for it.
 OOMPolicy=continue
 

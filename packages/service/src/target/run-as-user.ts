@@ -50,6 +50,7 @@ export async function runAsUser(
   const isDropped = account !== undefined && account.uid !== 0;
   // The command of `limpet run` reads the terminal, so this process stays root's and stands between them.
   const isOffTerminal = isDropped && verb === 'run';
+  const rootsFiles = isDropped && service && ['run', 'notify'].includes(verb) ? readRootsFiles(service) : null;
   // An upgrade needs root's rights again afterwards.
   const staysRoot = isOffTerminal || (isDropped && verb === 'upgrade');
   if (isDropped && !staysRoot) becomeUser(account);
@@ -73,7 +74,7 @@ export async function runAsUser(
     ...env,
     ...(runDir !== undefined && { LIMPET_RUN_DIR: runDir }),
     ...(testRunner && { [runnerVariable]: '3' }),
-    ...(isOffTerminal && service && { [rootsFilesVariable]: JSON.stringify(readRootsFiles(service)) }),
+    ...(rootsFiles && { [rootsFilesVariable]: JSON.stringify(rootsFiles) }),
   };
   const child = isOffTerminal
     ? spawnOffTerminal([file, ...args], variables)

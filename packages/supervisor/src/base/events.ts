@@ -51,6 +51,8 @@ export interface DeathReport {
   readonly backAfterMs: number | null;
   /** How long `limpet kill --for` keeps the node down. The report then does not wait for the node's return. */
   readonly downMs?: number;
+  /** Present if a command has caused it, such as `limpet kill`, or a restart that had to kill the worker. */
+  readonly isRequested?: true;
   /** Nothing more will become known. */
   readonly complete: boolean;
 }

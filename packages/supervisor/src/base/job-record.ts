@@ -34,6 +34,8 @@ export interface JobRecord {
   /** The last times at which a job without a schedule has ended unasked, since it was last stopped. */
   recentEnds?: readonly number[];
   lastEnd: JobEnd | null;
+  /** A command or a stop has ended its last scheduled run. */
+  wasAborted?: true | undefined;
   run: JobRun | null;
 }
 

@@ -29,6 +29,12 @@ export function findFileErrors({
 export const findCertificateWarnings = (tls: Config['tls']): readonly string[] =>
   tls.flatMap((pair) => new Certificates([pair]).validities).flatMap((one) => findExpiryWarning(one, Date.now()) ?? []);
 
+/** When the certificates expire that have such a warning. Throws LIMPET_TLS. */
+export const findExpiries = (tls: Config['tls']): readonly number[] =>
+  tls
+    .flatMap((pair) => new Certificates([pair]).validities)
+    .flatMap((one) => (findExpiryWarning(one, Date.now()) === null ? [] : one.validUntilMs));
+
 function errorOf(check: () => unknown): readonly LimpetError[] {
   try {
     check();

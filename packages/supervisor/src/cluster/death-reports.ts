@@ -30,7 +30,10 @@ interface OpenReport {
 /** What is known of a death in the turn that proves it. Times are on the monotonic clock. */
 interface ProvenDeath {
   readonly death: Death;
-  readonly facts: Pick<DeathReport, 'pid' | 'error' | 'lost' | 'lostIsExact' | 'ownSessions' | 'downMs'>;
+  readonly facts: Pick<
+    DeathReport,
+    'pid' | 'error' | 'lost' | 'lostIsExact' | 'ownSessions' | 'downMs' | 'isRequested'
+  >;
   /** The view without the dead node, and the time that writing it took. */
   readonly view: View;
   readonly diskMs: number;

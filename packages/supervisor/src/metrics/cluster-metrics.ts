@@ -27,6 +27,11 @@ export interface QueueFigures {
   readonly refused: number;
 }
 
+/** A nearly full store fails and recovers often. */
+const refusalLastsMs = 60_000;
+
+const refusedWritesOf = ({ log, work }: WorkerStats): number => (log?.refused ?? 0) + (work?.repository?.refused ?? 0);
+
 const noRepository = noCounts(repositoryMetrics);
 
 function addRepositoryCounters(one: RepositoryCounters, other: RepositoryCounters): RepositoryCounters {
@@ -51,6 +56,7 @@ export class ClusterMetrics {
   readonly #uses = new Map<string, ProcessUsage>();
   readonly #lags = new Map<string, Peak>();
   readonly #own: () => ProcessUsage;
+  #refusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(pace?: Pace) {
     this.#own = watchUsage(pace);
@@ -62,6 +68,8 @@ export class ClusterMetrics {
   }
 
   worker(name: string, incarnation: number, stats: WorkerStats): void {
+    const hasRefused = refusedWritesOf(stats) > refusedWritesOf(this.#stats.get(name) ?? stats);
+    if (hasRefused || stats.log?.error) this.#refusedAtMs = performance.now();
     this.#stats.set(name, stats);
     const { use, work } = stats;
     if (use === undefined || work === undefined) return;
@@ -108,6 +116,11 @@ export class ClusterMetrics {
     if (use === undefined) return null;
     const { cpuMs, memoryBytes, loopLagMs } = use;
     return { cpuSeconds: cpuMs / 1_000, memoryBytes, loopLagMs };
+  }
+
+  /** Whether the session log or the repository has lately refused a write. */
+  get refusesWrites(): boolean {
+    return performance.now() - this.#refusedAtMs < refusalLastsMs;
   }
 
   /** The session repository's counters, summed over all nodes. */

@@ -395,6 +395,7 @@ export class JobMachine {
       nextRunAtMs: Number.isFinite(dueAtMs) ? dueAtMs : null,
       ...(isDrained && { isDrained }),
       ...(isOverdue && { isOverdue }),
+      ...(job.wasAborted && job.lastEnd !== null && { wasAborted: true }),
       ...(endsEveryMs !== null && { endsEveryMs }),
       ...(failure !== null && { failure }),
     };

@@ -152,6 +152,7 @@ export function recordEnd(job: JobRecord, { wasAsked, ...end }: NonNullable<JobR
   const isUnasked = isContinuous && !wasAsked;
   const hasCrashed = isUnasked && !(end.how === 'exit 0' && livedMs >= workedMs);
   job.lastEnd = isContinuous ? { ...end, hasFailed: hasCrashed } : end;
+  job.wasAborted = (!isContinuous && wasAsked) || undefined;
   job.shortLives = hasCrashed && livedMs < stableMs ? job.shortLives + 1 : 0;
   job.recentEnds = isUnasked ? [...(job.recentEnds ?? []), end.atMs].slice(-recentEndsMax) : [];
   return livedMs < settledMs ? delayAfter(job.shortLives) : 0;

@@ -24,7 +24,7 @@ export interface Lock {
 export async function lockRunDirectory(run: RunDirectory): Promise<(Lock & AsyncDisposable) | null> {
   const latestMs = performance.now() + dyingMs;
   for (;;) {
-    const lock = platform.hasAbstractSockets ? await lockBySockets(run) : lockByFile(run);
+    const lock = platform.hasAbstractSockets ? await lockBySockets(run) : lockByFile(join(run.path, 'lock'));
     if (lock !== null) return { ...lock, [Symbol.asyncDispose]: lock.release };
     if (performance.now() >= latestMs) return null;
     const holder = readClusterFile(run);
@@ -32,6 +32,22 @@ export async function lockRunDirectory(run: RunDirectory): Promise<(Lock & Async
     // The kernel is still closing the dead supervisor's descriptors, or another supervisor is just starting.
     await sleep(Math.random() * againMsMax);
   }
+}
+
+/** Takes a further lock of the run directory, or gives null at once. It does not hold against other containers. */
+export const tryLock = async (run: RunDirectory, name: string): Promise<Lock | null> =>
+  platform.hasAbstractSockets
+    ? await listenOn(`${abstractNameOf(run)}-${name}`)
+    : lockByFile(join(run.path, `lock.${name}`));
+
+function abstractNameOf(run: RunDirectory): string {
+  const { dev, ino } = statSync(run.path, { bigint: true });
+  return `\0limpet-${dev.toString(36)}-${ino.toString(36)}`;
+}
+
+export function hasOtherSupervisor(run: RunDirectory): boolean {
+  const holder = readClusterFile(run);
+  return holder !== null && holder.pid !== process.pid && isSupervised(holder);
 }
 
 /** The error for a run directory that another process holds. */
@@ -56,8 +72,7 @@ export const isUsedElsewhere = (run: RunDirectory): Promise<boolean> =>
  * atomically and cannot be deleted, but each network namespace has its own. So other containers find a second one in the directory.
  */
 async function lockBySockets(run: RunDirectory): Promise<Lock | null> {
-  const { dev, ino } = statSync(run.path, { bigint: true });
-  const abstract = await listenOn(`\0limpet-${dev.toString(36)}-${ino.toString(36)}`);
+  const abstract = await listenOn(abstractNameOf(run));
   if (abstract === null) return null;
   const name = `lock.${randomBytes(8).toString('hex')}`;
   // Some shared folders of virtual machines cannot hold a socket.
@@ -116,8 +131,7 @@ const isListening = async (path: string): Promise<boolean> =>
   ['connected', 'EAGAIN'].includes(await tryConnect({ path }));
 
 /** Elsewhere a file with the pid and the start time: a crash leaves it behind, so a holder that no longer lives does not count. */
-function lockByFile(run: RunDirectory): Lock | null {
-  const path = join(run.path, 'lock');
+function lockByFile(path: string): Lock | null {
   for (let attempt = 0; attempt < 2; attempt++) {
     try {
       writeFileSync(path, `${process.pid} ${startTimeOf(process.pid) ?? ''}\n`, { flag: 'wx', mode: 0o600 });
