@@ -23,10 +23,13 @@ import { clockZeroNow } from '@limpet/system';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { startMemcached, startRedis, type TestServer } from '../../../packages/session/testing/server.ts';
+import { readJobs } from '../../../packages/supervisor/src/run-directory/job-file.ts';
+import { runDirectoryAt } from '../../../packages/supervisor/src/run-directory/run-directory.ts';
 import {
   readLastRepository,
   writeLastRepository,
 } from '../../../packages/supervisor/src/session-log/last-repository.ts';
+import { readDesiredState } from '../../../packages/supervisor/src/settings/desired-state-file.ts';
 import { loadKeys } from '../../../packages/supervisor/src/settings/keys.ts';
 import { Client } from '../../support/client.ts';
 import {
@@ -386,6 +389,14 @@ describe('the run directories of the two sites that Limpet 4.0.0 has installed',
     const [{ lastEnd }] = readJson(stored('var/lib/wiki/limpet/jobs.json')).jobs;
     expect((await cluster.status()).jobs).toMatchObject([{ id: 'j1', lastEnd }]);
   });
+});
+
+test('the run directory of a site of 5.0.0 keeps the app of its configuration file, and a drained job that its release lacks', () => {
+  const run = runDirectoryAt(storedBy('1bd42a9a')('sites/var/lib/notes/limpet'));
+  expect(readDesiredState(join(run.path, 'wishes.json'))?.versions).toMatchObject([
+    { name: 'v2', program: { file: expect.stringMatching(/second\.js$/), isOfConfig: true } },
+  ]);
+  expect(readJobs(run)).toMatchObject({ jobs: [{ name: 'worker' }], absentDrained: ['export: exec sleep 1d'] });
 });
 
 // This comes last, because a shared cluster keeps those of all later tests running.
