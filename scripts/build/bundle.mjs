@@ -19,6 +19,7 @@ const bundle = join(face, 'bundle');
 /** The entry points of processes and threads, by their name in the bundle. */
 const started = {
   cli: 'cli/dist/cli.js',
+  'compile-cache': 'system/dist/compile-cache.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
   relay: 'relay/dist/main.js',
   'test-runner': 'cli-base/dist/deploy-test/runner-main.js',

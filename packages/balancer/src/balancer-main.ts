@@ -13,7 +13,8 @@ if (run === null) {
   process.exit(2);
 }
 
-if (run.role === 'balancer') loadBuiltins('http2 https');
+if (run.role === 'balancer')
+  loadBuiltins('child_process diagnostics_channel fs/promises http2 https os perf_hooks timers/promises vm zlib');
 // A helper thread frees finished compilations so late that malloc keeps their memory for good.
 setFlagsFromString('--no-maglev-destroy-on-background');
 enableCompileCache(run.compileCache);

@@ -27,7 +27,9 @@ export function startBalancer(
     log,
     onWelcome: (welcome) => {
       // Nothing waits for the warm-up, and its failure affects only speed.
-      if (welcome.hasNodes) warmUp(welcome).catch((err: unknown) => log.debug({ err }, 'the warm-up has failed'));
+      // A site that sleeps has few visitors, and its first one would wait for it.
+      if (welcome.hasNodes && welcome.sleepAfterMs == null)
+        warmUp(welcome).catch((err: unknown) => log.debug({ err }, 'the warm-up has failed'));
     },
     onEnd,
   });

@@ -6,7 +6,13 @@ if (Number.parseInt(process.versions.node, 10) < 26) {
   );
   process.exit(2);
 }
-const { main } = await import('../bundle/cli.js').catch((error) => {
+async function load() {
+  // A service names its run directory in this variable, so the cache can cover all of its supervisor's code.
+  if (process.argv[2] === 'start' && process.env.LIMPET_SERVICE_NAME)
+    (await import('../bundle/compile-cache.js')).enableSupervisorCache(process.env.LIMPET_RUN_DIR);
+  return await import('../bundle/cli.js');
+}
+const { main } = await load().catch((error) => {
   if (error.code !== 'ERR_MODULE_NOT_FOUND' || !error.message.includes('bundle')) throw error;
   console.error(
     'limpet: not built. In a clone, run `npm run build`. From a git address, npm builds it where it may run scripts: install it again with --ignore-scripts=false, or install the tarball.',

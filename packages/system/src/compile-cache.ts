@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs';
+import { lstatSync, readdirSync, rmSync } from 'node:fs';
 import module from 'node:module';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
@@ -21,6 +21,22 @@ export function enableCompileCache(folder: string | undefined): void {
     if (names.length > cacheEntriesMax) for (const name of names) rmSync(join(entries, name), { force: true });
   } catch {
     // A cache that cannot be used only makes the start slower.
+  }
+}
+
+/**
+ * The same for a supervisor, which loads its code before it has opened the run directory. So the directory must exist already, and be
+ * closed to other users. Root gets no cache, because it may have to run the app as somebody else.
+ */
+export function enableSupervisorCache(runDir: string | undefined): void {
+  const uid = process.getuid?.();
+  if (!runDir || !uid) return;
+  try {
+    const stat = lstatSync(runDir);
+    if (stat.isDirectory() && stat.uid === uid && (stat.mode & 0o022) === 0)
+      enableCompileCache(join(runDir, 'compile-cache'));
+  } catch {
+    // The start reports a run directory that cannot be used.
   }
 }
 

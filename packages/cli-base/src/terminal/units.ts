@@ -20,8 +20,8 @@ export function ms(value: number): string {
 
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 
-/** `1,204`. */
-export const formatWhole = (value: number): string => Math.round(value).toLocaleString('en');
+/** `1,204`. The first use of `Intl` would delay a start by 15 ms. */
+export const formatWhole = (value: number): string => String(Math.round(value)).replace(/\B(?=(?:\d{3})+$)/g, ',');
 
 /** `512 bytes`, `3.4 MiB`. */
 export function formatBytes(bytes: number): string {

@@ -43,7 +43,7 @@ export function findJobFolder({ versions, restarts }: DesiredState, version: App
 
 const isNamed = (line: string): boolean => parseJobLine(line).name !== null;
 const commandOf = (line: string): string => parseJobLine(line).command;
-const byName = new Intl.Collator('en', { numeric: true }).compare;
+const byName = (one: string, other: string): number => one.localeCompare(other, 'en', { numeric: true });
 
 /** A line without a name is an edit of the unnamed job that has its command or, failing that, of one that is scheduled or not like it. */
 const guesses: readonly JobGuess[] = [
