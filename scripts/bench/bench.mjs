@@ -7,6 +7,7 @@ import { benchCrowd } from './crowds/crowd.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
 import { benchStaticFiles } from './site/static-files.mjs';
+import { benchSleep } from './sleep/sleep.mjs';
 import { benchAsIs } from './stacks/as-is.mjs';
 import { benchBodies } from './stacks/bodies.mjs';
 import { benchCarts } from './stacks/carts.mjs';
@@ -25,6 +26,7 @@ const parts = {
   bodies: benchBodies,
   static: benchStaticFiles,
   upgrade: benchUpgrade,
+  sleep: benchSleep,
   survival: benchSurvival,
   'after-kill': benchAfterKill,
   crowd: benchCrowd,

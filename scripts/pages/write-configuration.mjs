@@ -73,6 +73,7 @@ for (const name of optionNames) {
 const guides = {
   watch: '[Development](development.md#restart-when-a-file-changes)',
   job: '[Background workers and cron jobs](jobs.md)',
+  sleepAfter: '[Let idle sites sleep](sleep.md)',
   config: '[The file](#the-file)',
   store: '[Choose a session store](stores.md#choose-a-session-store)',
   upstream: '[Load balance existing servers](backends.md)',

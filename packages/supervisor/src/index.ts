@@ -35,5 +35,6 @@ export { removeTestCluster } from './run-directory/remove-test-cluster.ts';
 export { replaceReservedFile } from './run-directory/reserved-file.ts';
 export { assertOwner, findRunDirectory, openRunDirectory, runDirectoryAt } from './run-directory/run-directory.ts';
 export type { SessionLogStatus } from './session-log/log-watch.ts';
+export { readMaintenance } from './settings/maintenance.ts';
 export { type Cluster, startCluster } from './start.ts';
 export type { PoolStatus, UpstreamStatus } from './upstreams/pool-status.ts';

@@ -85,7 +85,9 @@ test('deploys a push, refuses a broken one, and rolls back, all in one session',
   expect([blocks, outputs]).toMatchObject([{ length: 0 }, { length: 4 }]);
 });
 
-test('adds a second site, and serves both sites with their sessions after a reboot', { timeout: setupMs }, async () => {
+test('adds a second site that sleeps, and keeps all sessions through sleep and a reboot', {
+  timeout: setupMs,
+}, async () => {
   const visitBoth = async (): Promise<string[]> => [
     await host.run('curl -fsS -m 60 -b ~/shop.jar -c ~/shop.jar https://shop.localhost/'),
     await host.run('curl -fsS -m 60 -b ~/wiki.jar -c ~/wiki.jar https://wiki.localhost/'),
@@ -99,7 +101,7 @@ test('adds a second site, and serves both sites with their sessions after a rebo
       installHaproxy,
       'cd /srv/wiki\ncp ../shop/package*.json .\nnpm ci',
       '(umask 077 && echo SESSION_SECRET=wiki >.env)',
-      'limpet service install app.mjs --domain wiki.localhost --env-file .env --adopt-sessions on',
+      'limpet service install app.mjs --domain wiki.localhost --env-file .env --adopt-sessions on --sleep-after 1s',
     ].join('\n'),
   );
   expect(await visitBoth()).toEqual(['visit 6', 'wiki 1']);
@@ -111,6 +113,10 @@ test('adds a second site, and serves both sites with their sessions after a rebo
     'wiki',
   ]);
 
-  await host.reboot();
+  await host.until('limpet status --service wiki | grep "^wiki is asleep since"');
+  expect(await host.run('pgrep -u wiki || true')).toBe('');
   expect(await visitBoth()).toEqual(['visit 7', 'wiki 2']);
+
+  await host.reboot();
+  expect(await visitBoth()).toEqual(['visit 8', 'wiki 3']);
 });

@@ -94,7 +94,7 @@ const cachePackages = (folder: string, srv: string, manifest: string, ...package
   );
 
 /** Writes what a host needs for the README's app and this Limpet into `folder/files`. */
-async function writeBasicFiles(folder: string): Promise<string> {
+export async function writeBasicFiles(folder: string): Promise<string> {
   const files = join(folder, 'files');
   const srv = join(files, 'srv');
   for (const path of ['srv/shop', 'usr/etc']) mkdirSync(join(files, path), { recursive: true });

@@ -1,4 +1,5 @@
 // The app of sleep.long.test.ts. It records each request that it runs, in the service's own folder.
+import { hash } from 'node:crypto';
 import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
@@ -17,4 +18,10 @@ app.all('/', async (req, res) => {
   req.session.visits = (req.session.visits ?? 0) + 1;
   res.set('X-Start', process.env.INVOCATION_ID).send(`visit ${req.session.visits}`);
 });
-app.listen(process.env.PORT);
+app.listen(process.env.PORT).on('upgrade', ({ headers }, socket) => {
+  const accept = hash('sha1', `${headers['sec-websocket-key']}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, 'base64');
+  socket.on('error', () => {}).on('end', () => socket.end());
+  socket
+    .resume()
+    .write(`HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ${accept}\r\n\r\n`);
+});

@@ -134,7 +134,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
   ];
 }
 
-function formatMaintenance({ maintenance }: ShownStatus): readonly string[] {
+export function formatMaintenance({ maintenance }: Pick<Status, 'maintenance'>): readonly string[] {
   if (maintenance === undefined) return [];
   return [
     maintenance.sinceMs === null

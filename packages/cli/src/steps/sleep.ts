@@ -14,12 +14,12 @@ import {
   wake,
   warnOfOpenFolder,
 } from '@limpet/service';
-import { formatOutsideProblems } from '../output/format-status.ts';
+import { formatMaintenance, formatOutsideProblems } from '../output/format-status.ts';
 
 /* What the commands that talk to a cluster do on a site with `--sleep-after`. */
 
 /** These only look, or deal with sleep themselves. Every other command wakes the site, and keeps it awake while it runs. */
-const leaveAsleep: readonly string[] = ['status', 'logs', 'top', 'dashboard', 'upgrade'];
+const leaveAsleep: readonly string[] = ['status', 'logs', 'top', 'dashboard', 'releases', 'upgrade'];
 /** These need no cluster, but keep one awake. */
 const keepOnly: readonly string[] = ['run', 'notify'];
 
@@ -37,7 +37,7 @@ export async function wakeFor(command: string, { flags, problems, screen }: Invo
 }
 
 /** Such as `since 2027-01-10 14:30 (3 h ago)`, in local time. */
-export function formatSince(sinceMs: number): string {
+function formatSince(sinceMs: number): string {
   const time = Temporal.Instant.fromEpochMilliseconds(sinceMs).toZonedDateTimeISO(Temporal.Now.timeZoneId());
   return `since ${time.toPlainDateTime().toString({ smallestUnit: 'minute' }).replace('T', ' ')} (${ago(sinceMs)})`;
 }
@@ -51,9 +51,13 @@ export async function printAsleep(call: Invocation, runDir: string): Promise<boo
   if (sinceMs === null) return false;
   const backup = readLastBackup(service.name);
   const notifyFailure = (await import('../notify/ledger-file.ts')).readLedger(runDir).failure;
+  const { readMaintenance, runDirectoryAt } = await import('@limpet/supervisor');
+  const record = readMaintenance(runDirectoryAt(runDir));
+  const closed = record === null ? {} : { maintenance: { sinceMs: record.sinceMs } };
   const [domain] = domainsOf(service);
-  printResult(call, { asleep: { sinceMs } }, [
+  printResult(call, { asleep: { sinceMs }, ...closed }, [
     `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
+    ...formatMaintenance(closed),
     ...findFrontWarnings(service),
     ...warnOfOpenFolder(service),
     ...formatOutsideProblems({ ...(backup && { backup }), ...(notifyFailure && { notifyFailure }) }),

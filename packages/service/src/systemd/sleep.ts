@@ -70,7 +70,7 @@ export async function wake(service: Service, say: (line: string) => void): Promi
   return held.move();
 }
 
-/** Linux takes a wildcard address for this machine. The socket of a site with `::` also takes IPv4 if the machine has no `::1`. */
+/** Linux takes `0.0.0.0` for this machine, but `::` only if the machine has the address `::1`. */
 function targetOf(address: string): { readonly host: string; readonly port: number } {
   const { host, port } = splitAddress(address);
   return { host: host === '::' ? 'localhost' : host, port };
