@@ -24,6 +24,7 @@ const started = {
   relay: 'relay/dist/main.js',
   'test-runner': 'cli-base/dist/deploy-test/runner-main.js',
   'trial-compile': 'worker/dist/trial/compile-main.js',
+  'backup-stage': 'service/dist/backup/stage-main.js',
   'drill-app': 'drill/dist/app.js',
   'baseline-node': 'drill/dist/compare/baseline-node.js',
 };

@@ -23,7 +23,7 @@ const foldersByPackage = {
   ],
   service: [
     ...['machine', 'files', 'records', 'copies', 'releases', 'permissions', 'https', 'systemd', 'target'],
-    ...['front', 'upgrade', 'push', 'plan', 'install'],
+    ...['front', 'upgrade', 'push', 'plan', 'install', 'backup', 'restore'],
   ],
 };
 

@@ -12,5 +12,6 @@ export const packageFiles = {
   demo: own('../demo/dist/app.js'),
   drillApp: own('bundle/drill-app.js'),
   testRunner: own('bundle/test-runner.js'),
+  backupStage: own('bundle/backup-stage.js'),
   baselineNode: own('bundle/baseline-node.js'),
 } as const;

@@ -18,6 +18,7 @@ import {
   yieldToGlobalLimpet,
 } from '@limpet/service';
 import { stepFlag } from '@limpet/service/upgrade';
+import { backup } from './commands/backup.ts';
 import { canary } from './commands/canary.ts';
 import { check } from './commands/check.ts';
 import { compare } from './commands/compare.ts';
@@ -36,6 +37,7 @@ import { pause } from './commands/pause.ts';
 import { receive } from './commands/receive.ts';
 import { reload } from './commands/reload.ts';
 import { restart } from './commands/restart.ts';
+import { restore } from './commands/restore.ts';
 import { resume } from './commands/resume.ts';
 import { rollback } from './commands/rollback.ts';
 import { readRunLine, run } from './commands/run.ts';
@@ -60,6 +62,7 @@ import { adviseForService, wakeFor } from './steps/sleep.ts';
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, maintenance, run, upgrade, check, service],
   'Deploy a version': [deploy, rollback, canary, receive],
+  'Keep your data': [backup, restore],
   'See what happens': [status, top, dashboard, logs, notify, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],
   'Try failures': [kill, pause, resume, drill, compare],

@@ -26,7 +26,11 @@ export {
   userOf,
   workingFolderOf,
 } from './records/installed-services.ts';
-export { formatLastBackup, type LastBackup, readLastBackup } from './records/last-backup.ts';
+export {
+  afterKillFlag,
+  type LastBackup,
+  readLastBackup,
+} from './records/last-backup.ts';
 export { appFolderOf, commitOf } from './releases/release-record.ts';
 export { findWritablePaths } from './releases/writable-paths.ts';
 export { addressesOfSocket } from './systemd/ports.ts';

@@ -4,6 +4,7 @@ export type { ClusterEvent, DeathReport, OptionDifference, SaveOutcome } from '.
 export { readJson, replaceFile } from './base/files.ts';
 export type { Job, StoredJobs } from './base/job-record.ts';
 export { askCluster, findRunningVersions } from './client/ask-cluster.ts';
+export { drainStoredJobs } from './client/drain-stored-jobs.ts';
 export { findCertificateWarnings, findExpiries, findFileErrors } from './client/find-file-errors.ts';
 export { planRunLaunch } from './client/plan-run-launch.ts';
 export { refuseWaiting } from './client/refuse-waiting.ts';

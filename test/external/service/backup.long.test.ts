@@ -8,16 +8,10 @@ import { appAt } from './app.ts';
 import { debian13, TestHost } from './host.ts';
 import { setupMs, tarballName } from './prepare.ts';
 
-/* The backup and the restore of backups.md as they stand there. The second host is a fresh Debian 13. */
+/* Archives of the script that came with Limpet 5.0.0 are restored by the steps of backup-rules.md. The second host is a fresh Debian 13. */
 
-const commandsOf = (heading: string): readonly string[] =>
-  commandBlocks.find((one) => one.page === 'docs/backups.md' && one.heading === heading)?.commands ?? [];
-
-const [backUp, restore] = [commandsOf('Make a backup'), commandsOf('Restore a backup')];
-const scriptFile = '/usr/local/sbin/backup-shop';
-const script = readFileSync(join(repositoryRoot, 'docs/deploy/backup-shop'), 'utf8');
-/** Runs the command of the manual's cron line in the environment that Debian's cron gives it. */
-const asCron = `cd ~\nenv -i HOME=/root LOGNAME=root PATH=/usr/bin:/bin SHELL=/bin/sh /bin/sh -c "$(cut -d ' ' -f 7- /etc/cron.d/backup-shop)"`;
+const restore = commandBlocks.find(({ heading }) => heading === 'Archives of the backup script')?.commands ?? [];
+const script = readFileSync(join(repositoryRoot, 'test/fixtures/stored-1bd42a9a/backup-shop'), 'utf8');
 const [old, fresh] = [new TestHost(), new TestHost()];
 
 beforeAll(async () => {
@@ -37,15 +31,13 @@ function carryOver(name: string): void {
 test('the tests take every command that is listed for them', () => {
   const listed = Object.keys(ranElsewhere).filter((command) => ranElsewhere[command]?.includes('service/backup'));
   expect(listed).not.toEqual([]);
-  expect(listed.filter((command) => ![...backUp, ...restore].includes(command))).toEqual([]);
+  expect(listed.filter((command) => !restore.includes(command))).toEqual([]);
 });
 
 describe('the backup of a site that takes pushes, made while it writes', () => {
   const [before, after] = [appAt(old, '/srv/shop', 8100), appAt(fresh, '/srv/shop', 8100)];
   const greet = (word: string): string => `sed s/'visit '/'${word} '/ /srv/shop/app.mjs >app.mjs`;
   const findCopies = "find /var/lib/shop -maxdepth 1 -name '*.copy*'";
-  const countFailures = async (): Promise<number> =>
-    Number(await old.run('journalctl -q -t backup-shop -p err -o cat | wc -l'));
   let savedRows: readonly string[] = [];
 
   test('has the paths that the install names', async () => {
@@ -59,15 +51,16 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
     expect([await before.put('/uploads/a'), await before.get('/')]).toEqual(['saved', 'newest 1']);
   });
 
-  test('is made by hand, and renewed by cron without a word', async () => {
+  test('has a copy of the database, and no sessions', async () => {
     expect(await before.put('/rows/1')).toBe('saved');
-    await old.run(backUp.join('\n'));
+    old.write('/srv/backup-shop', script);
+    await old.run('apt-get install -y sqlite3');
 
     const put = 'curl -fsS -X PUT http://127.0.0.1:8100/rows/$((++count))';
     const writing = old.run(`touch /run/writing\ncount=1\nwhile [ -e /run/writing ]; do ${put} || exit; done`);
     await old.until('curl -fsS http://127.0.0.1:8100/rows | grep -w 20');
     savedRows = (await before.get('/rows')).split(' ');
-    const night = await old.attempt(asCron).finally(() => old.run('rm /run/writing'));
+    const night = await old.attempt('sh /srv/backup-shop').finally(() => old.run('rm /run/writing'));
     await writing;
     expect(night).toEqual({ code: 0, stdout: '', stderr: '' });
     expect(await old.run(`stat -c %a ~/shop.tar.gz*\n${findCopies}`)).toBe('600');
@@ -78,21 +71,6 @@ describe('the backup of a site that takes pushes, made while it writes', () => {
     expect(await old.run('ls /var/lib/shop/limpet/sessions')).toContain('limpet-log-');
     expect(await old.run('tar -tzf ~/shop.tar.gz')).not.toContain('limpet-log-');
     carryOver('shop');
-  });
-
-  test.each([
-    ['a mistyped database', 'shared/shop.db', 'shared/shpo.db', 'unable to open database'],
-    ['an empty database', 'shared/shop.db', 'empty.db', 'has no table'],
-    ['a mistyped folder', ' srv/shop ', ' srv/shpo ', 'srv/shpo: Cannot stat'],
-  ])('fails loudly for %s, and keeps only the last good archive', async (_, right, wrong, cause) => {
-    await old.run('install -o shop /dev/null /var/lib/shop/empty.db');
-    const files = `sha256sum ~/shop.tar.gz*\nls /var/lib/shop/shared\n${findCopies}`;
-    const [filesBefore, failuresBefore] = [await old.run(files), await countFailures()];
-    old.write(scriptFile, script.replace(right, wrong));
-    const { code, stderr } = await old.attempt(asCron);
-    expect([code, stderr]).toEqual([1, expect.stringContaining(cause)]);
-    expect(await old.run(files)).toBe(filesBefore);
-    await expect.poll(countFailures).toBe(failuresBefore + 1);
   });
 
   test('gives a fresh host the newest code, all data and the secret, but no sessions', async () => {

@@ -82,6 +82,14 @@ test('deploys a push, refuses a broken one, and rolls back, all in one session',
   expect(await runNextBlock('shop', 1)).toMatch(/Error: oops.*pre-receive hook declined/s);
   expect(pagesIn(await runNextBlock('shop'))).toBe(outputs[2]);
   expect(pagesIn(await runNextBlock('shop'))).toBe(outputs[3]);
+});
+
+test('sets up nightly backups, and gets a file back', { timeout: setupMs }, async () => {
+  expect(await runNextBlock('.')).toMatch(/password +[0-9a-f]{40}\n.*shop: stored a complete snapshot/s);
+  expect(await host.run('systemctl is-active limpet-backup.timer\nlimpet status')).toMatch(
+    /^active\n.*last complete backup: \d+ (?:s|min) ago/s,
+  );
+  expect(await host.run('cat ~/restored/var/lib/shop/releases/*/app.mjs')).toBe(app.trim());
   expect([blocks, outputs]).toMatchObject([{ length: 0 }, { length: 4 }]);
 });
 

@@ -74,6 +74,15 @@ export const olderNodeOf = (major: number): Promise<string> =>
     String(major),
   );
 
+/** The program file of conda-forge's latest restic. The hosts have Debian's. */
+export async function latestRestic(): Promise<string> {
+  const install = 'micromamba create --yes --quiet --prefix "$file.new" --channel conda-forge "restic>=0.18.1"';
+  return join(
+    await cached('restic-0.18.1', `rm -rf "$file.new" && ${install} && mv "$file.new" "$file"`, tmpdir()),
+    'bin/restic',
+  );
+}
+
 const buildRelease = (folder: string, commit: string): Promise<string> =>
   cached(
     `limpet-${commit}.tgz`,

@@ -40,13 +40,9 @@ const serverSteps = [
   'npx limpet service install app.mjs',
 ];
 
-/** The backup and the restore of docs/backups.md. */
+/** The restore of an archive in docs/backup-rules.md. */
 const backupSteps = [
-  'apt-get install -y cron sqlite3',
   'apt-get install -y acl git certbot',
-  'install /srv/shop/node_modules/limpet/docs/deploy/backup-shop /usr/local/sbin/',
-  'backup-shop',
-  "echo '17 3 * * * root /usr/local/sbin/backup-shop' >/etc/cron.d/backup-shop",
   'useradd --system -d /var/lib/shop -s /usr/sbin/nologin shop',
   'tar -xzf ~/shop.tar.gz -C /',
   'runuser -u shop -- mv /var/lib/shop/shop.db.copy /var/lib/shop/shared/shop.db',
@@ -106,6 +102,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
 
 /** Pages that `test/external/package/page-commands.long.test.ts` skips whole, each with the file that runs all of its commands. */
 export const pagesRanElsewhere: { readonly [page: string]: string } = {
+  'docs/backups.md': 'test/external/service/restore.long.test.ts',
   'docs/first-server.md': 'test/external/service/first-server.more.test.ts',
 };
 

@@ -103,6 +103,12 @@ export const service: Command = {
       'With --git: the migration that each push runs. It runs as with limpet run, but in the new release, before the test.',
     ),
     rare(flag('--no-migrate', 'Removes the --migrate command.')),
+    rare(
+      flag(
+        '--before-backup <command>',
+        'Adds a dump to each backup. The command runs as with limpet run, and must write its files into $DUMP_DIR.',
+      ),
+    ),
     flag('--user <login>', "Runs the service as this existing user. It gets that user's home and Node."),
     flag('--print', 'Prints the files instead of changing anything.'),
   ],
@@ -168,6 +174,7 @@ async function install(call: Invocation): Promise<void> {
   if (formerTest !== undefined && plan.test === undefined) screen.raw(`  this has removed the test ${formerTest}`);
   if (formerTest !== undefined && plan.test !== undefined && plan.test.command !== formerTest)
     screen.raw(`  warning: this replaces the test ${formerTest}. To run both, join them with &&`);
+  if (plan.beforeBackup !== undefined) screen.raw(`  dumps  before each backup with: ${plan.beforeBackup}`);
   screen.raw(`  backup ${formatCommand(listBackupPaths(request))}`);
   for (const line of formatNextSteps(plan, settings, account)) screen.raw(line);
   // The install has just chosen the service's Node, so only Limpet can be behind.

@@ -1,8 +1,21 @@
 import { clientCommand, findRunDir } from '@limpet/cli-base/line/command';
 import { formatError } from '@limpet/cli-base/terminal/screen';
 import { LimpetError } from '@limpet/core';
-import { findFrontWarnings, findUpgradeWarnings, readServices, warnOfOpenFolder } from '@limpet/service';
-import { formatProblems, formatStatus, formatUnsupervised, isUpgrading } from '../output/format-status.ts';
+import {
+  findFrontWarnings,
+  findUpgradeWarnings,
+  readLastBackup,
+  readServices,
+  warnOfOpenFolder,
+} from '@limpet/service';
+import { formatBackup } from '../output/format-backup.ts';
+import {
+  formatOutsideProblems,
+  formatProblems,
+  formatStatus,
+  formatUnsupervised,
+  isUpgrading,
+} from '../output/format-status.ts';
 import { printAsleep } from '../steps/sleep.ts';
 
 export const status = clientCommand({
@@ -19,14 +32,15 @@ export const status = clientCommand({
   async run(call) {
     const runDir = await findRunDir(call);
     const { askCluster, describeUnsupervised, signedUrl } = await import('@limpet/supervisor');
+    const service = readServices().find((one) => one.runDir === runDir);
+    const backup = service === undefined ? null : readLastBackup(service.name);
     try {
       const found = await askCluster(runDir, 'status', null);
       if (call.flags.has('--json')) call.screen.out(JSON.stringify(found));
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;
         const warnings = isUpgrading(found) ? [] : await findUpgradeWarnings(runDir);
-        const service = readServices().find((one) => one.runDir === runDir);
-        const ofService = [...findFrontWarnings(service), ...warnOfOpenFolder(service)];
+        const ofService = [...formatBackup(backup), ...findFrontWarnings(service), ...warnOfOpenFolder(service)];
         call.screen.lines([
           ...formatStatus({ ...found, admin: { url } }),
           ...ofService,
@@ -38,6 +52,8 @@ export const status = clientCommand({
     } catch (error) {
       if (error instanceof LimpetError && error.code === 'LIMPET_NO_CLUSTER' && (await printAsleep(call, runDir)))
         return 0;
+      if (error instanceof LimpetError && error.code === 'LIMPET_NO_CLUSTER' && backup && !call.flags.has('--json'))
+        call.screen.lines([...formatBackup(backup), ...formatOutsideProblems({ backup })]);
       if (!(error instanceof LimpetError) || error.code !== 'LIMPET_UNSUPERVISED') throw error;
       const { code, message } = error;
       const left = describeUnsupervised(runDir);

@@ -2,7 +2,7 @@ import { type Invocation, printResult } from '@limpet/cli-base/line/command';
 import { formatTable } from '@limpet/cli-base/terminal/layout';
 import { formatAge } from '@limpet/cli-base/terminal/units';
 import { refuseProblems } from '@limpet/config';
-import { attempt, printable } from '@limpet/core';
+import { attempt, findOutsideProblems, printable } from '@limpet/core';
 import {
   addressesOfSocket,
   askStatus,
@@ -12,7 +12,9 @@ import {
   findFrontWarnings,
   findUpgradeWarnings,
   isRoot,
+  type LastBackup,
   parseResult,
+  readLastBackup,
   readServices,
   type Service,
   Units,
@@ -20,6 +22,7 @@ import {
   warnOfOpenFolder,
 } from '@limpet/service';
 import type { Status } from '@limpet/supervisor';
+import { formatBackupAge } from '../output/format-backup.ts';
 import { formatReason, formatStatus } from '../output/format-status.ts';
 
 /* `limpet status` outside the folders of several services. */
@@ -38,6 +41,8 @@ interface ListedService {
   readonly warning: string | null;
   /** Present if the running service has reported maintenance mode. */
   readonly maintenance?: true;
+  /** Present if the server makes backups. */
+  readonly backup?: LastBackup;
 }
 
 const states: Readonly<Record<string, ListedService['state']>> = {
@@ -54,11 +59,19 @@ const planWaitMs = (services: number): number => 3_000 + 500 * services;
 export async function listServices(call: Invocation): Promise<0> {
   refuseProblems(call.problems);
   const installed = readServices();
-  const services = await Promise.all(installed.map((one) => describeService(one, planWaitMs(installed.length))));
+  const described = await Promise.all(installed.map((one) => describeService(one, planWaitMs(installed.length))));
+  const services = described.map(withBackup);
+  const ofBackups = services.some(({ backup }) => backup) ? ['backup'] : [];
   return printResult(call, { services }, [
-    ...formatTable(['service', 'address', 'state', 'nodes', 'jobs', 'memory'], services.map(cellsOf)),
+    ...formatTable(['service', 'address', 'state', 'nodes', 'jobs', 'memory', ...ofBackups], services.map(cellsOf)),
     ...services.flatMap(({ name, warning }) => (warning === null ? [] : `warning: ${name}: ${printable(warning)}`)),
   ]);
+}
+
+function withBackup(listed: ListedService): ListedService {
+  const backup = readLastBackup(listed.name);
+  if (backup === null) return listed;
+  return { ...listed, backup, warning: listed.warning ?? findOutsideProblems({ backup })[0]?.text ?? null };
 }
 
 const cellsOf = ({
@@ -70,6 +83,7 @@ const cellsOf = ({
   jobs,
   memoryBytes,
   maintenance,
+  backup,
 }: ListedService): readonly string[] => [
   name,
   address ?? '-',
@@ -77,6 +91,7 @@ const cellsOf = ({
   nodes === null ? '-' : nodes.alive === nodes.total ? String(nodes.total) : `${nodes.alive} of ${nodes.total}`,
   String(jobs ?? '-'),
   memoryBytes ? `${Math.round(memoryBytes / 1024 ** 2)} MiB` : '-',
+  ...(backup ? [formatBackupAge(backup)] : []),
 ];
 
 async function describeService(service: Service, waitMs: number): Promise<ListedService> {

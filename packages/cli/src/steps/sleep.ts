@@ -14,6 +14,7 @@ import {
   wake,
   warnOfOpenFolder,
 } from '@limpet/service';
+import { formatBackup } from '../output/format-backup.ts';
 import { formatMaintenance, formatOutsideProblems } from '../output/format-status.ts';
 
 /* What the commands that talk to a cluster do on a site with `--sleep-after`. */
@@ -58,6 +59,7 @@ export async function printAsleep(call: Invocation, runDir: string): Promise<boo
   printResult(call, { asleep: { sinceMs }, ...closed }, [
     `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
     ...formatMaintenance(closed),
+    ...formatBackup(backup),
     ...findFrontWarnings(service),
     ...warnOfOpenFolder(service),
     ...formatOutsideProblems({ ...(backup && { backup }), ...(notifyFailure && { notifyFailure }) }),

@@ -48,7 +48,7 @@ const manifest = {
 };
 
 /** Tells Limpet that the launcher has started it. Its name does not begin with LIMPET_, because that would make it an option. */
-const launchedVariable = 'VIA_LIMPET_LAUNCHER';
+export const launchedVariable = 'VIA_LIMPET_LAUNCHER';
 
 const isLinked = (): boolean => realOf(scriptFile) !== null && realOf(launcherFile) === realOf(scriptFile);
 

@@ -67,7 +67,7 @@ export async function installService(
     served = await applyChanges({ ...request, installed, formerUser, certificate, units, changes, say });
     await front?.finish(say);
     // Last, so that an install that is killed does not start at boot.
-    runProgram(['systemctl', 'enable', units.service]);
+    if (!request.staysStopped) runProgram(['systemctl', 'enable', units.service]);
   } catch (error) {
     const state = undoChanges(plan, wasWanted, units, changes);
     const failures = (await front?.undo()) ?? [];
@@ -120,6 +120,7 @@ async function applyChanges(install: InstallContext): Promise<Served> {
   runProgram(['systemctl', 'daemon-reload']);
   own.closeToOthers();
 
+  if (install.staysStopped) return { account, file: null, node: plan.node, sleep: undefined };
   const served = startService(install, account, wasInterrupted || files.hasNewUnit || readsMore || writesMore);
   if (namesApp) asUser(account, () => assertServes(plan, appFile, served));
   return served;

@@ -40,21 +40,21 @@ interface Pinned {
 }
 
 /** Undefined if the path is missing, or has a link. */
-function pin(path: string, open: DisposableStack): Pinned | undefined {
+export function pin(path: string, open: DisposableStack): Pinned | undefined {
   if (statOf(path) === undefined) return undefined;
   const { fd } = open.use(openDescriptor(path, pathOnly | constants.O_NOFOLLOW));
   const [name, stat] = [`/proc/self/fd/${fd}`, fstatSync(fd)];
   return stat.isSymbolicLink() || readlinkSync(name) !== path ? undefined : { path, fd, name, stat };
 }
 
-function withPinned<Result>(path: string, act: (name: string, stat: Stats) => Result): Result | undefined {
+export function withPinned<Result>(path: string, act: (name: string, stat: Stats) => Result): Result | undefined {
   using open = new DisposableStack();
   const pinned = pin(path, open);
   return pinned && act(pinned.name, pinned.stat);
 }
 
 /** For a step that makes, renames or deletes the last name of `path`, and so follows no link there. */
-function atName(path: string, act: (name: string) => unknown): void {
+export function atName(path: string, act: (name: string) => unknown): void {
   const isDone = withPinned(dirname(path), (folder) => {
     act(join(folder, basename(path)));
     return true;

@@ -25,6 +25,7 @@ const ownFlags: readonly string[] = [
   '--drop-domain',
   '--job',
   '--drop-job',
+  '--before-backup',
   ...pushStepFlags,
 ];
 

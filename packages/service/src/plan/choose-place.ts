@@ -12,6 +12,7 @@ import {
   type Service,
   serviceNamed,
 } from '../records/installed-services.ts';
+import { backupName } from '../records/last-backup.ts';
 import { frontName } from '../systemd/service-files.ts';
 import { chooseAppDir } from './choose-app-dir.ts';
 
@@ -40,6 +41,7 @@ export function choosePlace(call: Invocation, installed: Service | undefined, fo
   const folder = former?.folder ?? logicalFolder(call);
   const name = call.flags.get('--name')?.[0] ?? installed?.name ?? nameOf(folder);
   if (name === frontName) throw usageError(`${name} is the name of the front: choose another with --name`);
+  if (name === backupName) throw usageError(`${name} is the name of the nightly backup: choose another with --name`);
   if (!namePattern.test(name))
     throw usageError(
       `"${name}" cannot name a service: pass --name a lowercase letter followed by up to 30 lowercase letters, digits or -`,

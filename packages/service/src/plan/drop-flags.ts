@@ -75,6 +75,11 @@ function applyDrop({ call, kept }: Remainder<InstalledService>, text: string): R
     return { ...typedAs(flag, []), kept: { ...kept, buildEnv: without(kept.buildEnv ?? []) } };
   if (flag === '--no-submodules' && kept.skipsSubmodules)
     return { ...typedAs(flag, []), kept: { ...kept, skipsSubmodules: false } };
+  if (flag === '--before-backup' && kept.beforeBackup !== undefined) {
+    const { beforeBackup, ...others } = kept;
+    without([beforeBackup]);
+    return { call, kept: others };
+  }
   const own = ownersFlagsOf(kept)[flag];
   if (own === undefined && flag in kept.start.flags)
     throw refuse(`is not possible, because ${kept.chosenFlags?.includes(flag) ? 'the install' : '--domain'} sets it`);
@@ -110,6 +115,7 @@ function describeFlags(service: Service): string {
   const flags = [
     ...Object.keys(ownersFlagsOf(service)),
     ...lists,
+    ...(service.beforeBackup ? ['--before-backup'] : []),
     ...(service.buildEnv ? ['--build-env'] : []),
     ...(service.skipsSubmodules ? ['--no-submodules'] : []),
   ];
@@ -133,7 +139,8 @@ export function describeDropped(installed: Service, plan: Service): readonly str
     .filter((name) => !plan.buildEnv?.includes(name))
     .map((name) => `  this has removed --build-env ${name}`);
   const submodules = installed.skipsSubmodules && !plan.skipsSubmodules ? ['  this has removed --no-submodules'] : [];
-  return [...flags, ...paths, ...variables, ...submodules];
+  const dump = installed.beforeBackup && !plan.beforeBackup ? ['  this has removed --before-backup'] : [];
+  return [...flags, ...paths, ...variables, ...submodules, ...dump];
 }
 
 const describeRemains = (plan: Service, path: string): string =>

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Invocation } from '@limpet/cli-base/line/command';
+import { type Invocation, usageError } from '@limpet/cli-base/line/command';
 import type { Settings } from '@limpet/config';
 import type { NamedFiles } from '../files/app-files.ts';
 import { outermost } from '../files/app-files.ts';
@@ -35,6 +35,8 @@ export interface InstallRequest {
   readonly namesApp: boolean;
   /** A flag of the hook of pushes that the command line sets or removes. */
   readonly hookFlag: HookFlag | null;
+  /** The service neither starts now nor at boot, because a restore has brought only a part of its data. */
+  readonly staysStopped?: boolean;
 }
 
 /** Changes nothing. Without an app, the command line adds to what is `installed`. Throws LIMPET_USAGE or LIMPET_OPTIONS. */
@@ -62,6 +64,7 @@ export async function planService(typed: Invocation, recorded: InstalledService 
     ...(user !== undefined && { user }),
     ...paths,
     ...pushSteps,
+    ...chooseBeforeBackup(call, installed),
     ...(Object.keys(portFlags).length > 0 && { chosenFlags: Object.keys(portFlags) }),
     ...(asked.isBehindFront && { front: planFront(settings, installed) }),
     runDir: config.origins.runDir === 'default' ? join(stateFolderOf(place.name), 'limpet') : config.settings.runDir,
@@ -72,6 +75,14 @@ export async function planService(typed: Invocation, recorded: InstalledService 
     stopSeconds: stopSecondsOf(settings),
   };
   return { plan, settings, named, namesApp: former === undefined, hookFlag: findHookFlag(call) };
+}
+
+/** The command stays until the command line replaces or drops it. */
+function chooseBeforeBackup({ flags }: Invocation, installed: Service | undefined): Pick<Service, 'beforeBackup'> {
+  const [beforeBackup = installed?.beforeBackup] = flags.get('--before-backup') ?? [];
+  if (beforeBackup?.trim() === '')
+    throw usageError('--before-backup needs a command. To remove it, use --drop before-backup');
+  return beforeBackup === undefined ? {} : { beforeBackup };
 }
 
 const planFront = (settings: Settings, installed: Service | undefined): NonNullable<Service['front']> => ({

@@ -45,6 +45,17 @@ const tipOf = (repository: GitRepository): string | null => repository.run('rev-
 export const isForced = (repository: GitRepository, { before, commit }: RefUpdate): boolean =>
   before !== null && !repository.isAncestor(before, commit);
 
+const acceptedFileOf = ({ folder }: GitRepository): string => join(folder, 'limpet-accepted');
+
+/** The hook of the last push has released the lock before git has moved the branch. Call it with the lock of pushes. */
+export async function waitForBranch(repository: GitRepository): Promise<void> {
+  const file = acceptedFileOf(repository);
+  const acceptedMs = statOf(file)?.mtimeMs ?? 0;
+  const isPending = (): boolean =>
+    Math.abs(Date.now() - acceptedMs) < updateMsMax && tipOf(repository) !== readFileSync(file, 'utf8');
+  while (isPending()) await sleep(pollMs);
+}
+
 /** For a pre-receive hook. Call it at once, while this process still has git's variables. */
 export function beforeUpdate(
   repository: GitRepository,
@@ -53,17 +64,13 @@ export function beforeUpdate(
   quarantine: string,
 ): PushedBranch {
   const { before, commit } = update;
-  const acceptedFile = join(repository.folder, 'limpet-accepted');
+  const acceptedFile = acceptedFileOf(repository);
   const objection = findObjection(repository, update, all);
   if (objection === null) repository.keepObjects(quarantine);
   return {
     async check() {
       if (objection !== null) return objection;
-      // The hook of the last push has released the lock before git has moved the branch.
-      const acceptedMs = statOf(acceptedFile)?.mtimeMs ?? 0;
-      const isPending = (): boolean =>
-        Math.abs(Date.now() - acceptedMs) < updateMsMax && tipOf(repository) !== readFileSync(acceptedFile, 'utf8');
-      while (isPending()) await sleep(pollMs);
+      await waitForBranch(repository);
       rmSync(acceptedFile, { force: true });
       const tip = tipOf(repository);
       if (tip === before) return null;

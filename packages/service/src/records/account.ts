@@ -19,13 +19,16 @@ const personUidMin = 1_000;
 /** A login shell may wait for input. */
 const shellTimeoutMs = 20_000;
 
-export const isLogin = ({ uid }: Account): boolean => uid === 0 || uid >= personUidMin;
+export const isLogin = ({ uid }: Pick<Account, 'uid'>): boolean => uid === 0 || uid >= personUidMin;
+
+export const addSystemUser = (name: string, home: string): string =>
+  runProgram(['useradd', '--system', '--user-group', '-d', home, '-s', '/usr/sbin/nologin', name]);
 
 /** Makes the user and the service's own folder if they are missing. */
 export function prepareAccount(service: Service, changes: Changes): Account {
   const [name, state] = [userOf(service), stateFolderOf(service.name)];
   if (findAccount(name) === null) {
-    runProgram(['useradd', '--system', '--user-group', '-d', state, '-s', '/usr/sbin/nologin', name]);
+    addSystemUser(name, state);
     changes.onUndo(() => runProgram(['userdel', name]));
     changes.say(`made the user ${name}, and ${state} for its data`);
   }

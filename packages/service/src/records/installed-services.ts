@@ -29,6 +29,8 @@ export interface Service {
   readonly skipsSubmodules?: boolean;
   /** The line that migrates the database at each push. Only the hook runs it, as the service's user. */
   readonly migration?: string;
+  /** The line that writes a dump before each backup. It runs as the service's user. */
+  readonly beforeBackup?: string;
   /** Null if the admin port is not fixed. */
   readonly adminAddress?: string | null;
   /** The flags in `start` whose ports the install has chosen, because another service has the default. */

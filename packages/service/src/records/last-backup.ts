@@ -1,6 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ago } from '@limpet/cli-base/terminal/units';
 import { attempt } from '@limpet/core';
 import { bootId, isAlive } from '@limpet/system';
 
@@ -10,6 +9,9 @@ import { bootId, isAlive } from '@limpet/system';
 export const backupName = 'limpet-backup';
 export const backupFolder = `/var/lib/${backupName}`;
 export const lastBackupsFolder = join(backupFolder, 'last');
+
+/** With this flag of `limpet backup`, the unit reports a backup that was killed. */
+export const afterKillFlag = '--after-kill';
 
 export const lastBackupFileOf = (name: string): string => join(lastBackupsFolder, `${name}.json`);
 
@@ -55,10 +57,3 @@ export function describeRecord(record: BackupRecord, nowMs: number): LastBackup 
 /** Null if this server has no backups set up. It never throws. */
 export const readLastBackup = (name: string): LastBackup | null =>
   existsSync(lastBackupsFolder) ? describeRecord(readBackupRecord(name), Date.now()) : null;
-
-/** For the status, such as `3 h ago`. */
-export function formatLastBackup({ outcome, completeAtMs }: LastBackup): string {
-  const age = completeAtMs === null ? 'none yet' : ago(completeAtMs);
-  if (outcome === null || outcome === 'complete') return age;
-  return `${age}; the last attempt ${outcome === 'failed' ? 'has failed' : 'was incomplete'}`;
-}

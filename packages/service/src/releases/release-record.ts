@@ -18,7 +18,7 @@ import { isOwnLink } from './shared-files.ts';
 /** The copy of the app's folder. Its name sorts before the dates of the other releases. */
 export const firstRelease = '0-installed';
 
-const folderNames = ['made', 'named', 'handover', 'migrated', 'app-dir'] as const;
+export const folderNames = ['made', 'named', 'handover', 'migrated', 'app-dir'] as const;
 
 export const siteOf = (release: string): string => dirname(dirname(release));
 

@@ -43,7 +43,7 @@ const literal = (text: string): string => text.replaceAll('%', '%%');
 const quoted = (word: string): string => literal(/^[\w@%+=:,./-]+$/.test(word) ? word : JSON.stringify(word));
 
 /** In a command line, `$` begins a variable. */
-const commandLine = (words: readonly string[]): string => words.map(quoted).join(' ').split('$').join('$$');
+export const commandLine = (words: readonly string[]): string => words.map(quoted).join(' ').split('$').join('$$');
 
 const header = (name: string): string =>
   `# Written by limpet service install. Add your own settings with: systemctl edit ${name}`;
@@ -79,6 +79,10 @@ PartOf=${name}.service
 `;
 
 export const sleepTargetFileOf = (name: string): string => join(unitsFolder, sleepTargetOf(name));
+
+/** All units that a service can have. */
+export const unitFilesOf = (name: string): readonly string[] =>
+  [`${name}.service`, `${name}.socket`, sleepTargetOf(name)].map((unit) => join(unitsFolder, unit));
 
 export function formatServiceUnit(plan: ServicePlan): string {
   const { name, runDir, node, command } = plan;

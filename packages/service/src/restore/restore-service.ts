@@ -1,0 +1,210 @@
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import type { Invocation } from '@limpet/cli-base/line/command';
+import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { attempt } from '@limpet/core';
+import { drainStoredJobs } from '@limpet/supervisor';
+import type { SnapshotManifest } from '../backup/manifest.ts';
+import type { Restic } from '../backup/restic.ts';
+import { formatSnapshotTime, type StoredSnapshot, shortIdOf } from '../backup/snapshots.ts';
+import { listed } from '../files/app-files.ts';
+import { syncFront } from '../front/haproxy.ts';
+import { certbotFolder, renewalFileOf } from '../https/certbot-files.ts';
+import { domainsOf, namesOf } from '../https/domains.ts';
+import { installService } from '../install/install-service.ts';
+import { Changes, readPresent, writeWhole } from '../machine/changes.ts';
+import { asUser, problemOf, runProgram, serviceError, systemPath, tryProgram } from '../machine/machine.ts';
+import { withJobNames } from '../plan/choose-jobs.ts';
+import { planService } from '../plan/plan-service.ts';
+import {
+  formatRecord,
+  type InstalledService,
+  readServices,
+  recordFileOf,
+  recordsFolder,
+  serviceAccountOf,
+  serviceNamed,
+  stateFolderOf,
+} from '../records/installed-services.ts';
+import { backupFolder } from '../records/last-backup.ts';
+import { listFiles } from '../releases/release-record.ts';
+import { unitFilesOf } from '../systemd/service-files.ts';
+import { findConflicts, moveAside, placeFiles } from './place-files.ts';
+import { assertUserFits, provideUser, restoreKeys } from './restored-user.ts';
+import { dumpsName, removeTree, unpack } from './unpack.ts';
+
+/*
+ * Brings one service back: it unpacks the snapshot, takes the present service away, moves the files to their places, and writes root's
+ * record. The ordinary install does the rest. The service has neither a unit nor a record while its files are in part in place.
+ */
+
+export interface RestoreContext {
+  readonly call: Invocation;
+  readonly restic: Restic;
+  readonly mayReplace: boolean;
+  /** Resolves with whether the service may run these jobs. */
+  readonly askForJobs: (service: string, jobs: readonly string[]) => Promise<boolean>;
+}
+
+/** How far a restore has come. It exists until the whole command has succeeded, so that the same command can finish the work. */
+interface RestoreProgress {
+  readonly snapshot: string;
+  readonly step: 'placing' | 'placed' | 'installed';
+  /** The names of the jobs that the restore has drained. Absent until that is decided. */
+  readonly drained?: readonly string[];
+}
+
+const restoresFolder = join(backupFolder, 'restores');
+const progressFileOf = (name: string): string => join(restoresFolder, `${name}.json`);
+
+export const readProgress = (name: string): RestoreProgress | null =>
+  attempt(() => JSON.parse(readFileSync(progressFileOf(name), 'utf8')), null);
+
+export const forgetProgress = (name: string): void => rmSync(progressFileOf(name), { force: true });
+
+const writeProgress = (name: string, progress: RestoreProgress): void =>
+  writeWhole(progressFileOf(name), JSON.stringify(progress));
+
+/** The Debian packages of the programs that the service's install needs, and this server lacks. */
+export function findMissingPackages({ service }: SnapshotManifest, hasOtherSite: boolean): readonly string[] {
+  const isSite = domainsOf(service).length > 0;
+  const needed = {
+    acl: 'setfacl',
+    git: service.hasReleases && 'git-shell',
+    certbot: isSite && 'certbot',
+    haproxy: isSite && (service.front !== undefined || hasOtherSite) && 'haproxy',
+  };
+  const env = { PATH: `${systemPath}:/snap/bin` };
+  return Object.entries(needed)
+    .filter(([, program]) => program && !tryProgram(['sh', '-c', `command -v ${program}`], { env }).isOk)
+    .map(([name]) => name);
+}
+
+/** Call it with the lock of services. Throws LIMPET_SERVICE. */
+export async function restoreService(
+  snapshot: StoredSnapshot,
+  manifest: SnapshotManifest,
+  context: RestoreContext,
+): Promise<void> {
+  const { name } = manifest.service;
+  const say = (line: string): void => context.call.screen.out(line);
+  const earlier = readProgress(name);
+  const step = earlier?.snapshot === snapshot.id && existsSync(recordFileOf(name)) ? earlier.step : 'placing';
+  const from = `the snapshot ${shortIdOf(snapshot)} of ${formatSnapshotTime(snapshot)}`;
+  if (step === 'installed') return say(`an earlier run of this command has restored ${name} from ${from}`);
+  if (step === 'placed') say(`finishing the restore of ${name}, whose files from ${from} are in place`);
+  else {
+    assertUserFits(manifest);
+    const taken = [...findConflicts(manifest), ...[recordFileOf(name)].filter(existsSync)];
+    if (taken.length > 0 && !context.mayReplace && earlier?.step !== 'placing')
+      throw serviceError(
+        `this server already has ${listed(taken)}. To move that aside and restore ${name}, add --replace. To only unpack the snapshot, add --to <folder>`,
+      );
+    say(`restoring ${name} from ${from}`);
+    await bringFiles(snapshot, manifest, context.restic, say);
+  }
+  for (const problem of manifest.problems) say(`warning: the snapshot is incomplete: ${problem}`);
+  restoreKeys(manifest, say);
+  await install(snapshot, serviceNamed(readServices(), name), context, say);
+}
+
+async function bringFiles(
+  snapshot: StoredSnapshot,
+  manifest: SnapshotManifest,
+  restic: Restic,
+  say: (line: string) => void,
+): Promise<void> {
+  const { service } = manifest;
+  const { name } = service;
+  const changes = new Changes();
+  for (const folder of [recordsFolder, backupFolder]) changes.makeFolder(folder);
+  changes.makeFolder(restoresFolder, 0o700);
+  provideUser(manifest, say);
+  const folder = join(restoresFolder, name);
+  try {
+    const { files, strangers } = await unpack(restic, snapshot, manifest, folder);
+    if (strangers.length > 0)
+      say(`warning: this server has no user ${strangers.join(' or ')}, whose files now belong to root or nobody`);
+    // Only now, so that a wrong password or a full disk leaves the present service running.
+    writeProgress(name, { snapshot: snapshot.id, step: 'placing' });
+    const ending = `.before-restore-${new Date().toISOString().replace(/[-:]|Z/g, '')}`;
+    await withdrawService(name, ending, say);
+    placeFiles(manifest, files, ending, say);
+    useOwnCertbotAccount(name);
+    runProgram(['sync', '--file-system', folder]);
+    writeWhole(recordFileOf(name), formatRecord(service));
+    writeProgress(name, { snapshot: snapshot.id, step: 'placed' });
+  } finally {
+    removeTree(folder);
+  }
+}
+
+/** Unlike an uninstall, it deletes nothing, and leaves the copy of Limpet that this command may be running. */
+async function withdrawService(name: string, ending: string, say: (line: string) => void): Promise<void> {
+  const present = readServices().find((one) => one.name === name);
+  if (present === undefined) return moveAside(recordFileOf(name), ending, say);
+  const files = unitFilesOf(name);
+  for (const file of files.filter(existsSync)) runProgram(['systemctl', 'disable', '--now', basename(file)]);
+  for (const path of [...files, ...files.map((file) => `${file}.d`), recordFileOf(name)]) moveAside(path, ending, say);
+  runProgram(['systemctl', 'daemon-reload']);
+  if (present.front !== undefined) await syncFront();
+}
+
+/** If this server had an account at the authority already, the old one was not restored. Without that line, certbot uses the one it has. */
+function useOwnCertbotAccount(name: string): void {
+  const settings = readPresent(renewalFileOf(name)) ?? '';
+  const [line, id] = /^account *= *(\w+)\n/m.exec(settings) ?? [];
+  if (line !== undefined && globSync(`accounts/**/${id}`, { cwd: certbotFolder() }).length === 0)
+    writeWhole(renewalFileOf(name), settings.replace(line, ''));
+}
+
+async function install(
+  snapshot: StoredSnapshot,
+  service: InstalledService,
+  { call, askForJobs }: RestoreContext,
+  say: (line: string) => void,
+): Promise<void> {
+  const { name, folder, beforeBackup } = service;
+  runProgram(['systemctl', 'daemon-reload']);
+  const flags = new Map([['--name', [name]]]);
+  const staysStopped = beforeBackup !== undefined;
+  let drained = readProgress(name)?.drained;
+  try {
+    const request = await planService({ ...call, words: [], rest: [], flags, folder }, service);
+    const { plan, settings } = request;
+    if (drained === undefined) {
+      const mayRun = settings.job.length === 0 || (await askForJobs(name, withJobNames(settings.job)));
+      drained = mayRun ? [] : drainJobs(service, plan.runDir, settings.job);
+      writeProgress(name, { snapshot: snapshot.id, step: 'placed', drained });
+    }
+    await installService({ ...request, staysStopped }, service, say);
+    writeProgress(name, { snapshot: snapshot.id, step: 'installed' });
+    const [domain] = namesOf(plan).domains;
+    if (staysStopped) for (const line of describeDumps(service)) say(line);
+    else say(`${name} is restored, serves on ${domain ? `https://${domain}/` : plan.addresses[0]}, and starts at boot`);
+  } catch (error) {
+    throw serviceError(`the files of ${name} are in place, but its install has failed:\n${problemOf(error)}`);
+  }
+  if (drained.length === 0) return;
+  say(`The jobs of ${name} do not run yet. When the old server no longer runs them, start them with:`);
+  for (const job of drained) say(`  ${formatCommand(['limpet', 'undrain', job, '--service', name])}`);
+}
+
+const drainJobs = (service: InstalledService, runDir: string, lines: readonly string[]): readonly string[] =>
+  asUser(serviceAccountOf(service), () => {
+    mkdirSync(runDir, { recursive: true, mode: 0o700 });
+    return drainStoredJobs(runDir, lines, Date.now());
+  });
+
+function describeDumps(service: InstalledService): readonly string[] {
+  const { name, beforeBackup } = service;
+  const folder = join(stateFolderOf(name), dumpsName);
+  const dumps = asUser(serviceAccountOf(service), () => listFiles(folder)).map((path) => join(folder, path));
+  return [
+    dumps.length === 0
+      ? `${name} is restored and stays stopped, because the snapshot has no dump of: ${beforeBackup}`
+      : `${name} is restored and stays stopped until you have loaded ${listed(dumps)}, the dump of: ${beforeBackup}`,
+    `When its database has the data, start ${name} with:`,
+    `  limpet service install --service ${name}`,
+  ];
+}
