@@ -66,8 +66,10 @@ test('has examples in the help of every command', () => {
     expect(stdout).toContain(`limpet ${command.usage}`);
     expect(examples.length, name).toBeGreaterThan(0);
     expect(stdout, name).toContain(`Examples\n  ${examples[0]?.[0]}`);
-    // drill and compare start their own clusters, receive asks the service's, and completion needs none.
-    expect(stdout.includes('--run-dir')).toBe(!['drill', 'compare', 'receive', 'completion'].includes(name));
+    // drill and compare start their own clusters, receive asks the service's, and the others need none.
+    expect(stdout.includes('--run-dir')).toBe(
+      !['drill', 'compare', 'receive', 'completion', 'backup', 'restore'].includes(name),
+    );
   }
 });
 

@@ -27,7 +27,7 @@ export const restore: Command = {
   ],
   examples: [
     ['limpet restore --all --from sftp:backup@vault.example:shop', 'on a new server'],
-    ['limpet restore shop --to ~/restored', 'to get a file back'],
+    ['limpet restore shop --to /srv/restored', 'to get a file back'],
     ['limpet restore shop --at 4bba301e --replace', 'takes the whole service back in time'],
   ],
   async run(call) {

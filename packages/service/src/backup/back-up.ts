@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
 import { bootId, startTimeOf } from '@limpet/system';
 import { Changes, writeWhole } from '../machine/changes.ts';
 import { problemOf, serviceError } from '../machine/machine.ts';
@@ -112,6 +113,8 @@ async function storeOne({ name }: Service, run: BackupRun): Promise<BackupOutcom
     sayOfSite(`stored ${problems.length === 0 ? 'a complete' : 'an incomplete'} snapshot, which has added ${added}`);
     return problems.length === 0 ? 'complete' : 'incomplete';
   } catch (error) {
+    // Ctrl-C ends a program for which this process waits, before this process has seen the signal.
+    await setImmediate();
     signal.throwIfAborted();
     for (const line of `the backup has failed: ${problemOf(error)}`.split('\n')) sayOfSite(line);
     return 'failed';

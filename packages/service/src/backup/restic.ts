@@ -148,8 +148,9 @@ export class Restic {
     const { name } = this;
     if (/no space left|quota exceeded|storage ?full|insufficient storage/i.test(stderr))
       return `there is no room in ${name}, or for restic's files on this server`;
-    if (/Host key verification failed|Permission denied \(/.test(stderr))
-      return `root cannot log in to ${name}: ssh must work for root with a key that has no passphrase, and without a question`;
+    // restic may exit before it has passed on what ssh says.
+    if (stderr.includes('unable to start the sftp session'))
+      return `root cannot log in to ${name}: check that root's ssh reaches that machine, and asks for neither a passphrase nor a confirmation`;
     return stderr.includes('repository is already locked') ? `${name} is locked` : `restic has failed with ${name}`;
   }
 

@@ -1,19 +1,27 @@
-import { existsSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
-import { findUntrusted, parseStaticFolder } from '@limpet/config';
+import { existsSync, readlinkSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, resolve, sep } from 'node:path';
+import { findUntrusted, flagOf, parseStaticFolder } from '@limpet/config';
 import { attempt } from '@limpet/core';
 import { envFilePattern, isInside, listLinks } from '../files/app-files.ts';
 import { certbotFolder, certNameOf, liveFolderOf, renewalFileOf, renewalHookOf } from '../https/certbot-files.ts';
 import { domainsOf, httpsFolderOf } from '../https/domains.ts';
+import { limited } from '../install/ask-limpet.ts';
 import { readPresent, realOf, statOf } from '../machine/changes.ts';
-import { type Account, asUser, serviceError } from '../machine/machine.ts';
+import { type Account, asUser, serviceError, tryProgramAs } from '../machine/machine.ts';
 import { resolveSafely } from '../machine/root-changes.ts';
 import { splitValues } from '../plan/flag-lists.ts';
-import { digestOf, type InstalledService, stateFolderOf, workingFolderOf } from '../records/installed-services.ts';
+import {
+  digestOf,
+  type InstalledService,
+  startArguments,
+  stateFolderOf,
+  workingFolderOf,
+} from '../records/installed-services.ts';
 import { findProjectTop } from '../releases/app-dir.ts';
 import { readSharedList } from '../releases/shared-files.ts';
 import { unitFilesOf } from '../systemd/service-files.ts';
 import { readRootsFiles } from '../systemd/unit-variables.ts';
+import { parseResult } from '../target/run-as-user.ts';
 import type { StoredPath } from './manifest.ts';
 
 /* The paths of a service's snapshot. Root reads them, and a restore writes them, so only root's record and root's symlinks choose them. */
@@ -24,16 +32,25 @@ export interface SitePaths {
   readonly problems: readonly string[];
 }
 
-/** The options that name a file which each start reads. */
-const fileFlags = [
-  '--config',
-  '--env-file',
-  '--secret-file',
-  '--tls-cert',
-  '--tls-key',
-  '--upstream-ca',
-  '--error-pages',
-];
+/** The options that name what each start reads. */
+const fileOptions = [
+  'config',
+  'envFile',
+  'secretFile',
+  'tlsCert',
+  'tlsKey',
+  'upstreamCa',
+  'errorPages',
+  'static',
+] as const;
+
+/** As many as Linux follows in one path. */
+const linksMax = 40;
+
+const listNamedFiles = (valuesOf: (option: (typeof fileOptions)[number]) => readonly string[]): readonly string[] =>
+  fileOptions.flatMap((option) =>
+    valuesOf(option).map((text) => (option === 'static' ? parseStaticFolder(text).folder : text)),
+  );
 
 /** Throws LIMPET_SERVICE if one of the service's two folders cannot be stored. */
 export function findSitePaths(service: InstalledService, account: Account): SitePaths {
@@ -46,10 +63,7 @@ export function findSitePaths(service: InstalledService, account: Account): Site
   }) as [string, string];
   const listed = asUser(account, () => attempt(() => readSharedList(state), [])).map(({ path }) => path);
   const data = [...new Set([...writable, ...shared, ...listed])];
-  const flagged = [
-    ...fileFlags.flatMap((flag) => splitValues(flag, start.flags[flag])),
-    ...splitValues('--static', start.flags['--static']).map((text) => parseStaticFolder(text).folder),
-  ].map((path) => resolve(folder, path));
+  const flagged = listNamedFiles((option) => splitValues(flagOf(option), start.flags[flagOf(option)]));
 
   const isUsers = (path: string): boolean =>
     service.user === undefined && statOf(realOf(path) ?? '')?.uid === account.uid;
@@ -58,21 +72,24 @@ export function findSitePaths(service: InstalledService, account: Account): Site
     .filter((path) => data.includes(path) || envFilePattern.test(basename(path)) || isUsers(join(real, path)))
     .map((path) => join(real, path))
     .filter(isRootsLink);
-  // A path in the service's folders is stored with them. If the service could have made it a symlink, root must not follow that.
-  const isChosenByRoot = (path: string): boolean =>
-    ![folder, real, stateFolderOf(name), state].some((one) => isInside(path, one)) || findUntrusted(path) === null;
-  const named = [...links, ...[runDir, ...flagged].filter(isChosenByRoot)];
+  const named = [...links, runDir, ...flagged.map((path) => resolve(folder, path))];
   const isData = (path: string): boolean =>
     path === runDir ||
     writable.some((one) => join(real, one) === path) ||
     (isUsers(path) && statOf(realOf(path) ?? '')?.isDirectory() === true);
 
   const paths = mergePaths([
-    ...[folder, stateFolderOf(name), ...listRootsOwn(service)].map((path) => ({ path, isOwn: true })),
-    ...named.map((path) => ({ path, isOwn: isData(path) })),
-    ...[findProjectTop(service), ...listRootsCommon(service)].map((path) => ({ path, isOwn: false })),
+    { name: folder, path: real, isOwn: true },
+    { name: stateFolderOf(name), path: state, isOwn: true },
+    ...listRootsOwn(service).flatMap((path) => follow(path, true)),
+    ...named.flatMap((path) => follow(path, isData(path))),
+    ...[findProjectTop(service), ...listRootsCommon(service)].flatMap((path) => follow(path, false)),
   ]);
-  const used = [runDir, ...flagged, ...data.map((path) => join(workingFolderOf(service), path))];
+  const used = [
+    runDir,
+    ...readUsedFiles(service, account),
+    ...data.map((path) => join(workingFolderOf(service), path)),
+  ];
   return { paths, problems: asUser(account, () => findUnstored(service, used, paths)) };
 }
 
@@ -100,12 +117,42 @@ function listRootsCommon(service: InstalledService): readonly string[] {
   ];
 }
 
-/** Resolves the paths, and drops those that are missing or come with another. */
-function mergePaths(wanted: readonly Omit<StoredPath, 'aliases'>[]): readonly StoredPath[] {
-  const found = wanted.flatMap(({ path: name, isOwn }) => {
-    const path = resolveSafely(name);
-    return path === null || path === '/' ? [] : { name, path, isOwn };
-  });
+/** The files that a start reads, also those of the configuration file. The site can choose these, so they only show what a snapshot lacks. */
+function readUsedFiles(service: InstalledService, account: Account): readonly string[] {
+  const { node, command, runDir, start } = service;
+  const cwd = workingFolderOf(service);
+  const words = [node, '--', command, 'check', '--json', ...startArguments({ start: { ...start, rest: [] } })];
+  const { output } = tryProgramAs(account, words, { cwd, env: { LIMPET_RUN_DIR: runDir, PWD: cwd }, ...limited });
+  return attempt(() => {
+    const { settings } = parseResult(output);
+    return listNamedFiles((option) => [settings[option] ?? []].flat()).map((path) => resolve(cwd, path));
+  }, []);
+}
+
+interface FoundPath extends Omit<StoredPath, 'aliases'> {
+  /** With its symlinks. */
+  readonly name: string;
+}
+
+/** Nothing if the path is missing, or if a symlink on the way is not root's. */
+function follow(name: string, isOwn: boolean): readonly FoundPath[] {
+  const rest = name.split(sep);
+  let [path, links]: [string, number] = [sep, 0];
+  for (let next = rest.shift(); next !== undefined; next = rest.shift()) {
+    const entry = join(path, next);
+    const stat = statOf(entry);
+    if (stat === undefined || (stat.isSymbolicLink() && (stat.uid !== 0 || ++links > linksMax))) return [];
+    const target = stat.isSymbolicLink() ? readlinkSync(entry) : null;
+    if (target === null) path = entry;
+    else if (isAbsolute(target)) path = sep;
+    rest.unshift(...(target?.split(sep) ?? []));
+  }
+  // The site may have moved a symlink of root's, or swapped one meanwhile. That can lead only to the site's own files.
+  return path !== sep && resolveSafely(name) === path ? [{ name, path, isOwn }] : [];
+}
+
+/** Drops the paths that come with another. */
+function mergePaths(found: readonly FoundPath[]): readonly StoredPath[] {
   const merged = [...Map.groupBy(found, ({ path }) => path)].map(([path, same]) => ({
     path,
     isOwn: same.some(({ isOwn }) => isOwn),
@@ -126,5 +173,6 @@ const findUnstored = ({ name, folder }: InstalledService, used: readonly string[
   used.flatMap((path) => {
     const real = realOf(path);
     if (real === null || paths.some((one) => isInside(real, one.path))) return [];
-    return `${path} leads to ${real}, which is outside the folders of ${name}. Limpet follows only symlinks that root has made in ${folder}`;
+    const what = real === path ? path : `${path} leads to ${real}, which`;
+    return `${what} is outside the folders of ${name}. To have it stored, name it in a flag of the service, or link to it as root in ${folder}`;
   });

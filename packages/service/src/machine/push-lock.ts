@@ -10,10 +10,13 @@ const lockFile = 'limpet-push.sock';
 /** Waits until no other push is being deployed. The next one begins when the result is disposed. */
 export async function lockPushes(onWait: () => void): Promise<Disposable> {
   for (;;) {
-    const server = createServer((waiting) => waiting.on('error', () => {}).unref());
+    // The others wait for the end of their connections, and this process may go on after it has released the lock.
+    const lock = new DisposableStack();
+    const server = createServer((waiting) => lock.adopt(waiting.on('error', () => {}).unref(), (one) => one.destroy()));
     try {
       await once(server.listen(lockFile), 'listening');
-      return { [Symbol.dispose]: () => void server.close() };
+      lock.defer(() => server.close());
+      return lock;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
     }

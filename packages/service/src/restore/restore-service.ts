@@ -31,7 +31,7 @@ import { listFiles } from '../releases/release-record.ts';
 import { unitFilesOf } from '../systemd/service-files.ts';
 import { findConflicts, moveAside, placeFiles } from './place-files.ts';
 import { assertUserFits, provideUser, restoreKeys } from './restored-user.ts';
-import { dumpsName, removeTree, unpack } from './unpack.ts';
+import { dumpsName, removeTree, unpack, warnOfGaps } from './unpack.ts';
 
 /*
  * Brings one service back: it unpacks the snapshot, takes the present service away, moves the files to their places, and writes root's
@@ -103,7 +103,7 @@ export async function restoreService(
     say(`restoring ${name} from ${from}`);
     await bringFiles(snapshot, manifest, context.restic, say);
   }
-  for (const problem of manifest.problems) say(`warning: the snapshot is incomplete: ${problem}`);
+  for (const line of warnOfGaps(snapshot, manifest)) say(line);
   restoreKeys(manifest, say);
   await install(snapshot, serviceNamed(readServices(), name), context, say);
 }
@@ -167,7 +167,7 @@ async function install(
   const { name, folder, beforeBackup } = service;
   runProgram(['systemctl', 'daemon-reload']);
   const flags = new Map([['--name', [name]]]);
-  const staysStopped = beforeBackup !== undefined;
+  const staysStopped = beforeBackup !== undefined || !snapshot.isComplete;
   let drained = readProgress(name)?.drained;
   try {
     const request = await planService({ ...call, words: [], rest: [], flags, folder }, service);
@@ -180,7 +180,7 @@ async function install(
     await installService({ ...request, staysStopped }, service, say);
     writeProgress(name, { snapshot: snapshot.id, step: 'installed' });
     const [domain] = namesOf(plan).domains;
-    if (staysStopped) for (const line of describeDumps(service)) say(line);
+    if (staysStopped) for (const line of describeStop(service)) say(line);
     else say(`${name} is restored, serves on ${domain ? `https://${domain}/` : plan.addresses[0]}, and starts at boot`);
   } catch (error) {
     throw serviceError(`the files of ${name} are in place, but its install has failed:\n${problemOf(error)}`);
@@ -196,15 +196,19 @@ const drainJobs = (service: InstalledService, runDir: string, lines: readonly st
     return drainStoredJobs(runDir, lines, Date.now());
   });
 
-function describeDumps(service: InstalledService): readonly string[] {
+/** Why the service stays stopped, and what starts it. */
+function describeStop(service: InstalledService): readonly string[] {
   const { name, beforeBackup } = service;
   const folder = join(stateFolderOf(name), dumpsName);
-  const dumps = asUser(serviceAccountOf(service), () => listFiles(folder)).map((path) => join(folder, path));
+  const files = beforeBackup === undefined ? [] : asUser(serviceAccountOf(service), () => listFiles(folder));
+  const dumps = listed(files.map((path) => join(folder, path)));
+  const why =
+    dumps === ''
+      ? ', because its snapshot is incomplete'
+      : ` until you have loaded ${dumps}, the dump of: ${beforeBackup}`;
   return [
-    dumps.length === 0
-      ? `${name} is restored and stays stopped, because the snapshot has no dump of: ${beforeBackup}`
-      : `${name} is restored and stays stopped until you have loaded ${listed(dumps)}, the dump of: ${beforeBackup}`,
-    `When its database has the data, start ${name} with:`,
+    `${name} is restored and stays stopped${why}`,
+    `When ${name} has all its data, start it with:`,
     `  limpet service install --service ${name}`,
   ];
 }

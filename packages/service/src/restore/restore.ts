@@ -18,7 +18,7 @@ import {
   readProgress,
   restoreService,
 } from './restore-service.ts';
-import { readManifest, removeTree, unpack } from './unpack.ts';
+import { readManifest, removeTree, unpack, warnOfGaps } from './unpack.ts';
 
 /* `limpet restore`: chooses the snapshots, and restores or unpacks each. */
 
@@ -142,7 +142,7 @@ async function unpackTo(
   const { files } = await unpack(restic, snapshot, manifest, draft);
   for (const name of readdirSync(files)) renameSync(join(files, name), join(folder, name));
   removeTree(draft);
-  for (const problem of manifest.problems) say(`warning: the snapshot is incomplete: ${problem}`);
+  for (const line of warnOfGaps(snapshot, manifest)) say(line);
   say(`unpacked the snapshot ${shortIdOf(snapshot)} of ${formatSnapshotTime(snapshot)}. Only root can read it:`);
   for (const { path } of manifest.paths.filter(({ isOwn }) => isOwn)) say(`  ${join(folder, path)}`);
 }

@@ -20,6 +20,12 @@ export const dumpsName = 'restored-dumps';
 export const readManifest = async (restic: Restic, { id }: StoredSnapshot): Promise<SnapshotManifest> =>
   parseManifest(await restic.run(['dump', id, `/${layout.manifest}`]));
 
+/** The manifest was written before the upload, and so lacks what has gone wrong there. */
+export const warnOfGaps = ({ isComplete }: StoredSnapshot, { problems }: SnapshotManifest): readonly string[] =>
+  (isComplete || problems.length > 0 ? problems : ['the upload has missed files']).map(
+    (problem) => `warning: the snapshot is incomplete: ${problem}`,
+  );
+
 export const removeTree = (path: string): string => runProgram(['rm', '-rf', '--one-file-system', '--', path]);
 
 export interface Unpacked {
@@ -66,9 +72,10 @@ export function applyStaged(
 ): void {
   const [frozen, dumps] = [join(staged, layout.frozen), join(staged, layout.dumps)];
   if (isFolder(frozen)) mergeInto(Buffer.from(frozen), Buffer.from(files + state));
-  if (isFolder(dumps) && readdirSync(dumps).length > 0) {
+  if (isFolder(dumps)) {
+    // If the dump has failed, that of an earlier restore must not be taken for it.
     removeTree(join(files + state, dumpsName));
-    renameSync(dumps, join(files + state, dumpsName));
+    if (readdirSync(dumps).length > 0) renameSync(dumps, join(files + state, dumpsName));
   }
   for (const [number, { path, uid, gid, mode }] of databases.entries()) {
     const [name, target] = [join(layout.databases, String(number)), files + path];
