@@ -35,6 +35,7 @@ import { move } from './commands/move.ts';
 import { notify } from './commands/notify.ts';
 import { pause } from './commands/pause.ts';
 import { receive } from './commands/receive.ts';
+import { releases } from './commands/releases.ts';
 import { reload } from './commands/reload.ts';
 import { restart } from './commands/restart.ts';
 import { restore } from './commands/restore.ts';
@@ -61,7 +62,7 @@ import { adviseForService, wakeFor } from './steps/sleep.ts';
 
 export const commandGroups: CommandGroups = {
   'Run an app': [start, stop, restart, reload, maintenance, run, upgrade, check, service],
-  'Deploy a version': [deploy, rollback, canary, receive],
+  'Deploy a version': [deploy, releases, rollback, canary, receive],
   'Keep your data': [backup, restore],
   'See what happens': [status, top, dashboard, logs, notify, sessions, session, why, curl],
   'Move users and load': [scale, drain, undrain, weight, move],

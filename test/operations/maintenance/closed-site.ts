@@ -6,12 +6,15 @@ import { fetchOnce } from '../../support/client.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type CommandResult, runLimpet } from '../../support/command.ts';
 
-/** Responds with the cookies that it has got, and asks all caches to store that. */
+/** Responds with the cookies that it has got, and asks all caches to store that. `/held` waits for `/release`. */
 const app = `import { createServer } from 'node:http';
 import { WebSocketServer } from ${JSON.stringify(import.meta.resolve('ws'))};
+let held = null;
 const server = createServer((req, res) => {
   res.writeHead(200, { 'Cache-Control': 'public, max-age=600', 'CDN-Cache-Control': 'max-age=600' });
-  req.resume().on('end', () => setTimeout(() => res.end('cookies: ' + req.headers.cookie), req.url === '/slow' ? 3000 : 0));
+  if (req.url === '/release') held.end();
+  if (req.url === '/held') held = res;
+  else res.end(req.url === '/is-holding' ? String(held !== null) : 'cookies: ' + req.headers.cookie);
 }).listen(process.env.PORT);
 new WebSocketServer({ server }).on('connection', (socket, req) => socket.send('cookies: ' + req.headers.cookie));`;
 

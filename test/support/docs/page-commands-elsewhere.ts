@@ -78,6 +78,8 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   ...Object.fromEntries(serverSteps.map((command) => [command, 'test/external/service/manual.long.test.ts'])),
   ...Object.fromEntries(backupSteps.map((command) => [command, 'test/external/service/backup.long.test.ts'])),
   ...Object.fromEntries(siteSteps.map((command) => [command, 'test/external/service/sites.long.test.ts'])),
+  'limpet maintenance on': 'test/external/service/maintenance.long.test.ts',
+  'limpet maintenance off': 'test/external/service/maintenance.long.test.ts',
   'npm ci': '.ci/run',
   'npm test': parts,
   'NODE_OPTIONS=--require=$PWD/test/fixtures/platforms/as-macos.cjs npm test': parts,

@@ -16,6 +16,7 @@ import {
   formatUnsupervised,
   isUpgrading,
 } from '../output/format-status.ts';
+import { findLiveCommit } from '../steps/releases.ts';
 import { printAsleep } from '../steps/sleep.ts';
 
 export const status = clientCommand({
@@ -36,13 +37,14 @@ export const status = clientCommand({
     const backup = service === undefined ? null : readLastBackup(service.name);
     try {
       const found = await askCluster(runDir, 'status', null);
-      if (call.flags.has('--json')) call.screen.out(JSON.stringify(found));
+      const live = findLiveCommit(call, found);
+      if (call.flags.has('--json')) call.screen.out(JSON.stringify({ ...found, ...(live && { commit: live.commit }) }));
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;
         const warnings = isUpgrading(found) ? [] : await findUpgradeWarnings(runDir);
         const ofService = [...formatBackup(backup), ...findFrontWarnings(service), ...warnOfOpenFolder(service)];
         call.screen.lines([
-          ...formatStatus({ ...found, admin: { url } }),
+          ...formatStatus({ ...found, admin: { url }, live: live?.line }),
           ...ofService,
           ...warnings,
           ...formatProblems(found),

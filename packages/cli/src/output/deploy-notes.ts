@@ -21,11 +21,11 @@ export interface ReplacedVersion extends Pick<NotedVersion, 'name' | 'requests' 
   readonly isPushed: boolean;
 }
 
-/** Whether a push deploys this release. `limpet rollback --previous` deploys the one behind the link `previous`. */
+/** Whether a push deploys this release. A rollback deploys one too, but only a push has the folder `pending`. */
 export function isPush(release: ReleaseLink | undefined): boolean {
   if (release === undefined) return false;
   const site = dirname(release.link);
-  return existsSync(join(site, 'repo.git')) && realOf(join(site, 'previous')) !== release.folder;
+  return existsSync(join(site, 'pending')) && realOf(join(site, 'previous')) !== release.folder;
 }
 
 /** Failures that were too few for a rollback may still be all the requests of one route, such as a checkout. */

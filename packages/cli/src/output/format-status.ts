@@ -52,6 +52,8 @@ export interface ShownStatus
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
   readonly balancers: readonly (Pick<Status['balancers'][number], 'id' | 'pid'> & { readonly health?: string })[];
   readonly nodes: readonly ShownNode[];
+  /** The line that names the live commit. */
+  readonly live?: string | undefined;
 }
 
 type ShownNode = Pick<
@@ -99,6 +101,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
       ...(status.lane === 'careful' ? ["Node's HTTP parser (--lane careful)"] : []),
     ].join(' · '),
     ...(status.appFile === null ? [] : [`version ${status.versions[0]?.name ?? '-'} · ${status.appFile}`]),
+    ...(status.live === undefined ? [] : [status.live]),
     ...(nodes.length === 0
       ? []
       : [

@@ -1,5 +1,5 @@
-import { copyFileSync, linkSync, mkdirSync, renameSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { copyFileSync, linkSync, mkdirSync, readlinkSync, renameSync, rmSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import { hasLinkAbove } from '../files/app-files.ts';
 import { isSqlite } from '../files/file-kinds.ts';
 import { draftOf, pointLink, realOf, statOf } from '../machine/changes.ts';
@@ -7,10 +7,12 @@ import {
   appFolderOf,
   besideRelease,
   isLinkToShared,
+  listAppPaths,
   listReleases,
   readRecord,
   siteOf,
 } from '../releases/release-record.ts';
+import { readSharedList } from '../releases/shared-files.ts';
 
 /*
  * An app that saves a shared file by renaming a new one over it replaces the link in its release, so the newest content is there and not
@@ -49,6 +51,38 @@ export class Cutover {
     return join(this.paths.has(path) ? this.#link : this.#shared, path);
   }
 
+  /**
+   * For a release that has served before, and is to serve again. Its links may lead to a release that has since been rolled back too, and it
+   * may have saved a copy of its own. Returns the places to which such outdated copies have moved.
+   */
+  relink(): readonly string[] {
+    const [release, replaced] = [this.#release, this.#replaced];
+    if (replaced === null || replaced === release) return [];
+    const links = listAppPaths(release).filter((path) => isLinkToShared(release, path));
+    // `handover/<release>` is about to change, and the replaced release may reach a file through it.
+    for (const path of links)
+      if (statOf(this.#link) && readlinkSync(fileIn(release, path)) === join(this.#link, path))
+        pointLink(fileIn(release, path), join(readlinkSync(this.#link), path));
+    const made = readRecord('made', release);
+    const isSaved = (path: string): boolean =>
+      statOf(fileIn(release, path))?.isFile() === true &&
+      made?.isUnchanged(path) === false &&
+      !hasLinkAbove(appFolderOf(release), path);
+    const saved = readSharedList(siteOf(release)).flatMap(({ path }) => (isSaved(path) ? path : []));
+    const moved: string[] = [];
+    for (const path of [...links, ...saved]) {
+      const own = fileIn(release, path);
+      if (leadsThrough(fileIn(replaced, path), own) || !this.#canPass(path, replaced)) continue;
+      if (saved.includes(path)) {
+        const aside = join(siteOf(release), 'left', `${basename(release)}-${Math.floor(modifiedMsOf(own))}`, path);
+        replaceWith(own, aside);
+        moved.push(aside);
+      }
+      pointLink(own, this.targetOf(path));
+    }
+    return moved;
+  }
+
   /** Whether the new release has to reach this path through the replaced one, which has or will get its newest content. */
   #canPass(path: string, replaced: string): boolean {
     const home = join(this.#shared, path);
@@ -71,6 +105,19 @@ export class Cutover {
         if (fileIn(release, path) === used || isLinkToShared(release, path))
           pointLink(fileIn(release, path), fileIn(this.#release, path));
   }
+}
+
+/** As many as Linux follows. */
+const linksMax = 40;
+
+/** Whether the links that begin at `link` pass or end at `file`, which is named by its real folder. */
+function leadsThrough(link: string, file: string): boolean {
+  for (let [at, count] = [link, 0]; count < linksMax && statOf(at)?.isSymbolicLink(); count += 1) {
+    const target = resolve(dirname(at), readlinkSync(at));
+    at = join(realOf(dirname(target)) ?? dirname(target), basename(target));
+    if (at === file) return true;
+  }
+  return false;
 }
 
 /** Whether the release links to a shared file that does not exist yet. */

@@ -87,8 +87,8 @@ export class DataCheck {
   }
 
   /** The same for a rollback. The users have done without the data of other releases so far, so that waits for the next push. */
-  refusesRollback(withdrawn: string): boolean {
-    const paths = this.#reportLosses([withdrawn], 'The previous release');
+  refusesRollback(withdrawn: string, subject: string): boolean {
+    const paths = this.#reportLosses([withdrawn], subject);
     if (paths.length === 0) return false;
     const flags = formatCommand(paths.map((path) => `--leave=${path}`));
     this.#change.say(`Then roll back again. To go back without it, add to your command: ${flags}`);

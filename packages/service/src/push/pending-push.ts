@@ -38,7 +38,14 @@ type PushPlace = Pick<ReleaseChange, 'site' | 'repository' | 'say'>;
 
 const releasesKept = 10;
 
-const recordFileOf = ({ site }: PushPlace): string => join(pendingFolderOf(site.folder), 'push.json');
+const recordFileIn = (site: string): string => join(pendingFolderOf(site), 'push.json');
+const recordFileOf = ({ site }: PushPlace): string => recordFileIn(site.folder);
+
+/** The release of a push that is under way or was killed, unless that has succeeded. It may be half built. */
+export function findUndeployed(site: string): string | null {
+  const { release = null } = JSON.parse(readPresent(recordFileIn(site)) ?? '{}');
+  return release === realOf(join(site, 'current')) ? null : release;
+}
 
 export class PendingPush {
   readonly release: string;

@@ -57,8 +57,9 @@ export async function runAsUser(
   const passed = Object.fromEntries(Object.entries(process.env).filter(([name]) => passedPattern.test(name)));
   const env = isDropped ? { ...passed, ...variablesOf(account) } : process.env;
   // Like a push, the way back must not depend on the current release, whose Limpet may be older or broken.
-  const changesRelease =
-    verb === 'rollback' && others.includes('--previous') && !(service && usesMachineLimpet(service));
+  const isWayBack =
+    verb === 'releases' || (verb === 'rollback' && others.some((word) => /^--(?:previous$|to(?:$|=))/.test(word)));
+  const changesRelease = isWayBack && !(service && usesMachineLimpet(service));
   const command =
     service !== undefined && !changesRelease && existsSync(service.command) ? service.command : findOwnCommand(service);
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
