@@ -32,7 +32,7 @@ beforeAll(async () => {
   host.write('/srv/plain/app.js', appOf('installed'));
   await host.run(`npm install -g ./${tarballName}\napt-get install -y git`);
   await host.run(
-    `cd /srv/plain\nlimpet service install app.js --name shop --port 8100 --git --build true --test 'curl -sS -o /dev/null -w "test: %{http_code}\\n" $BASE_URL/'`,
+    `cd /srv/plain\nlimpet service install app.js --name shop --nodes 2 --port 8100 --git --build true --test 'curl -sS -o /dev/null -w "test: %{http_code}\\n" $BASE_URL/'`,
   );
 }, setupMs);
 afterAll(() => host.remove(), setupMs);
@@ -72,4 +72,12 @@ test('root lists the releases, returns to the first, and goes forwards while the
   expect(await host.run(`limpet rollback --to=${commit}`)).toContain('serves from the next start on');
   await host.run('systemctl start shop\nlimpet maintenance off');
   expect(await host.run(`curl -fsS ${url}/`)).toBe('one');
+});
+
+test('a sleeping site shows the mode and its releases without waking, and wakes closed', async () => {
+  await host.run('cd /srv/plain\nlimpet service install --sleep-after 5s\nlimpet maintenance on');
+  await host.until('limpet status | grep "is asleep"');
+  expect(await host.run('limpet releases')).toMatch(/ current +one$/m);
+  expect(await host.run('limpet status')).toMatch(/^MAINTENANCE .*\nshop is asleep .*\nlive: commit \w+ \(one\)/);
+  expect(await visit()).toBe('503');
 });

@@ -1,9 +1,9 @@
 import { clientCommand, connect, findRunDir, printResult } from '@limpet/cli-base/line/command';
 import { formatTable } from '@limpet/cli-base/terminal/layout';
 import { LimpetError } from '@limpet/core';
-import { realOf, serviceError } from '@limpet/service';
+import { serviceError } from '@limpet/service';
 import { formatSubject, type KeptRelease, listKeptReleases, PushSite } from '@limpet/service/push';
-import { findServiceSite, findSiteAbove, openRepository } from '../steps/releases.ts';
+import { findLiveRelease, findServiceSite, findSiteAbove, openRepository } from '../steps/releases.ts';
 
 export const releases = clientCommand({
   name: 'releases',
@@ -24,8 +24,7 @@ export const releases = clientCommand({
       throw serviceError(
         'there are no releases here, because only git pushes create them. To deploy with git, run limpet service install --git',
       );
-    const site = new PushSite(folder, call, runDir);
-    const live = status === null ? realOf(site.current) : site.releaseOf(status);
+    const live = findLiveRelease(new PushSite(folder, call, runDir), status);
     const kept = listKeptReleases(folder, openRepository(folder), live);
     const rows = kept.map((one) => cellsOf(one, status === null ? 'current' : 'live'));
     return printResult(call, { releases: kept }, formatTable(['commit', 'time (UTC)', 'state', 'subject'], rows));

@@ -24,7 +24,7 @@ export const status = clientCommand({
   usage: 'status [options]',
   summary: 'shows nodes, sessions, balancers and addresses',
   about:
-    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. It does not wake a sleeping site. If you have several services and run it outside their folders, it lists them all.",
+    "Shows the addresses, the live commit, each node's status, uptime, restarts, CPU, memory and sessions, the jobs, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1. It does not wake a sleeping site. If you have several services and run it outside their folders, it lists them all.",
   examples: [
     ['limpet status', 'the cluster started in this folder'],
     ['limpet status --service blog', 'one of several services'],
@@ -37,7 +37,7 @@ export const status = clientCommand({
     const backup = service === undefined ? null : readLastBackup(service.name);
     try {
       const found = await askCluster(runDir, 'status', null);
-      const live = findLiveCommit(call, found);
+      const live = findLiveCommit(call, runDir, found);
       if (call.flags.has('--json')) call.screen.out(JSON.stringify({ ...found, ...(live && { commit: live.commit }) }));
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;

@@ -29,10 +29,18 @@ export function openRepository(site: string): GitRepository {
   return repository;
 }
 
-/** The commit of the cluster's main version, and the line of the status that names it. Null unless a push has made that version. */
-export function findLiveCommit(call: Invocation, status: Status): { commit: string; line: string } | null {
-  const folder = findServiceSite(status.runDir) ?? findSiteAbove(status.appFile);
-  const release = folder === undefined ? null : new PushSite(folder, call, status.runDir).releaseOf(status);
+/** The release of the cluster's main version. Without a cluster, the one that a start runs. */
+export const findLiveRelease = (site: PushSite, status: Status | null): string | null =>
+  status === null ? realOf(site.current) : site.releaseOf(status);
+
+/** Its commit, and the line of the status that names it. Null unless a push has made that release. */
+export function findLiveCommit(
+  call: Invocation,
+  runDir: string,
+  status: Status | null,
+): { commit: string; line: string } | null {
+  const folder = findServiceSite(runDir) ?? findSiteAbove(status?.appFile ?? null);
+  const release = folder === undefined ? null : findLiveRelease(new PushSite(folder, call, runDir), status);
   const commit = commitOf(release ?? '');
   if (folder === undefined || release === null || commit === undefined) return null;
   const described = attempt(() => describeRelease(openRepository(folder), release), `commit ${commit}`);

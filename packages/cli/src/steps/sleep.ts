@@ -16,6 +16,7 @@ import {
 } from '@limpet/service';
 import { formatBackup } from '../output/format-backup.ts';
 import { formatMaintenance, formatOutsideProblems } from '../output/format-status.ts';
+import { findLiveCommit } from './releases.ts';
 
 /* What the commands that talk to a cluster do on a site with `--sleep-after`. */
 
@@ -56,9 +57,11 @@ export async function printAsleep(call: Invocation, runDir: string): Promise<boo
   const record = readMaintenance(runDirectoryAt(runDir));
   const closed = record === null ? {} : { maintenance: { sinceMs: record.sinceMs } };
   const [domain] = domainsOf(service);
-  printResult(call, { asleep: { sinceMs }, ...closed }, [
+  const live = findLiveCommit(call, runDir, null);
+  printResult(call, { asleep: { sinceMs }, ...(live && { commit: live.commit }), ...closed }, [
     `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
     ...formatMaintenance(closed),
+    ...(live === null ? [] : [live.line]),
     ...formatBackup(backup),
     ...findFrontWarnings(service),
     ...warnOfOpenFolder(service),

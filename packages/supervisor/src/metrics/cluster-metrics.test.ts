@@ -14,6 +14,7 @@ const tally = (node: string, fast: number, careful: number, more: Partial<NodeCo
   droppedWrites: 0,
   queueWait: { counts: [], sum: 0 },
   queueRefusals: 0,
+  maintenanceRefusals: 0,
   latency: { counts: [fast, careful], sum: fast + careful },
   ...more,
 });
