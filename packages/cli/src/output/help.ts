@@ -17,7 +17,7 @@ export function formatHelp(groups: CommandGroups, version: string, columns: numb
     ...Object.entries(groups).flatMap(([task, commands]) => [
       '',
       task,
-      ...commands.flatMap(({ name, summary }) => formatEntry([name, summary], 14, width)),
+      ...commands.flatMap(({ name, summary }) => formatEntry([name, summary], 15, width)),
     ]),
     '',
     ...wrap('limpet <command> -h shows options and examples. limpet --version shows the version.', width, 0),
