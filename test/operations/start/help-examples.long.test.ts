@@ -14,7 +14,10 @@ import { readersFolder } from '../../support/docs/example-folder.ts';
 
 /** Examples that no cluster of this file can run, with the tests that run their kind. */
 const elsewhere: readonly (readonly [RegExp, string])[] = [
-  [/^limpet (?:service|upgrade|receive) |^limpet upgrade$|--service |--previous|^limpet releases|^limpet rollback --to /, 'test/external/service/'],
+  [
+    /^limpet (?:service|upgrade|receive) |^limpet upgrade$|--service |--previous|^limpet releases|^limpet rollback --to /,
+    'test/external/service/',
+  ],
   [/^limpet (?:drill|compare)\b/, 'test/demo/'],
   [/limpet completion/, 'the tests of the completion'],
   [/gunicorn/, 'test/external/backends/'],

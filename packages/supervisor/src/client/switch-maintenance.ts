@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failureTime, LimpetError, messageOf } from '@limpet/core';
 import { badCommand } from '../base/events.ts';
+import { findOrphans } from '../run-directory/find-orphans.ts';
 import { assertOwner, findRunDirectory, openRunDirectory } from '../run-directory/run-directory.ts';
 import { beginMaintenance, endMaintenance, type Maintenance, readMaintenance } from '../settings/maintenance.ts';
 import { askCluster } from './ask-cluster.ts';
@@ -36,8 +37,11 @@ export async function switchMaintenance(runDir: string, isOn: boolean): Promise<
       return await askCluster(runDir, 'maintenance', null);
     } catch (error) {
       if (!(error instanceof LimpetError)) throw error;
-      if (error.code === 'LIMPET_NO_CLUSTER') return { maintenance: readMaintenance(run), url: null };
-      if (error.code === 'LIMPET_UNSUPERVISED' && performance.now() < untilMs) continue;
+      const isAbsent = error.code === 'LIMPET_NO_CLUSTER' || error.code === 'LIMPET_UNSUPERVISED';
+      // The link to a supervisor that is just dying closes too, while its balancers serve on.
+      if (isAbsent && !findOrphans(run).living.some(({ role }) => role === 'balancer'))
+        return { maintenance: readMaintenance(run), url: null };
+      if (isAbsent && performance.now() < untilMs) continue;
       const why = String(error.detail.why ?? error.message).replace(
         'it does not know "maintenance"',
         'the cluster runs an older Limpet, which `limpet upgrade` replaces',
