@@ -78,6 +78,6 @@ test('a sleeping site shows the mode and its releases without waking, and wakes 
   await host.run('cd /srv/plain\nlimpet service install --sleep-after 5s\nlimpet maintenance on');
   await host.until('limpet status | grep "is asleep"');
   expect(await host.run('limpet releases')).toMatch(/ current +one$/m);
-  expect(await host.run('limpet status')).toMatch(/^MAINTENANCE .*\nshop is asleep .*\nlive: commit \w+ \(one\)/);
+  expect(await host.run('limpet status')).toMatch(/^shop is asleep .*\nMAINTENANCE .*\nlive: commit \w+ \(one\)/);
   expect(await visit()).toBe('503');
 });
