@@ -30,12 +30,12 @@ export { describeOperations, describeOutlook } from './rules/operations/progress
 export * from './rules/reattachment.ts';
 export { hasOtherSupervisor, tryLock } from './run-directory/lock.ts';
 export { logForSupervisor } from './run-directory/log-files.ts';
+export { readMaintenance } from './run-directory/maintenance-file.ts';
 export { listLogs, OutputLogReader } from './run-directory/output-logs.ts';
 export type { RuntimeVersions } from './run-directory/process-table.ts';
 export { removeTestCluster } from './run-directory/remove-test-cluster.ts';
 export { replaceReservedFile } from './run-directory/reserved-file.ts';
 export { assertOwner, findRunDirectory, openRunDirectory, runDirectoryAt } from './run-directory/run-directory.ts';
 export type { SessionLogStatus } from './session-log/log-watch.ts';
-export { readMaintenance } from './settings/maintenance.ts';
 export { type Cluster, startCluster } from './start.ts';
 export type { PoolStatus, UpstreamStatus } from './upstreams/pool-status.ts';

@@ -3,8 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failureTime, LimpetError, messageOf } from '@limpet/core';
 import { badCommand } from '../base/events.ts';
 import { findOrphans } from '../run-directory/find-orphans.ts';
+import {
+  beginMaintenance,
+  endMaintenance,
+  type Maintenance,
+  readMaintenance,
+} from '../run-directory/maintenance-file.ts';
 import { assertOwner, findRunDirectory, openRunDirectory } from '../run-directory/run-directory.ts';
-import { beginMaintenance, endMaintenance, type Maintenance, readMaintenance } from '../settings/maintenance.ts';
 import { askCluster } from './ask-cluster.ts';
 
 /** Time for systemd, or `limpet upgrade`, to start the next supervisor. */

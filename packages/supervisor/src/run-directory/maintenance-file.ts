@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { lstatSync, rmSync } from 'node:fs';
 import { attempt } from '@limpet/core';
 import { readText, replaceFile, syncFolder } from '../base/files.ts';
-import type { RunDirectory } from '../run-directory/run-directory.ts';
+import type { RunDirectory } from './run-directory.ts';
 
 /** Both fields are null if the record cannot be read. The site is then closed to its owner too. */
 export interface Maintenance {
