@@ -1,4 +1,5 @@
 import type { Encoded, SessionId } from '@limpet/core';
+import type { SessionHandle } from '../engine/engine.ts';
 import type { CookieData } from './expiry.ts';
 import type { SharedSession } from './shared-values.ts';
 import type { Cell } from './values.ts';
@@ -8,6 +9,8 @@ export interface Base {
   readonly store: object;
   readonly id: SessionId;
   readonly sid: string;
+  /** The version that was read; null if the base is not that of a read. */
+  readonly mark: SessionHandle['mark'] | null;
   /** Null while the object has never been stored. */
   cells: ReadonlyMap<string, Cell> | null;
   cookie: CookieData | null;

@@ -53,7 +53,7 @@ export class ObjectSharing {
    * changed the session since, the request gets `shown`.
    */
   savedObjectOr(shown: StoredSession, request: StoreRequest | null): StoredSession {
-    const own = request?.owner?.session;
+    const own = request?.session;
     const read = readOf(shown);
     const saved = baseOf(own)?.cells;
     if (!saved || !read?.shared?.stored.some(({ session }) => session === own)) return shown;
@@ -115,7 +115,7 @@ export class ObjectSharing {
         return;
       }
       if (isInPlace) this.#sessions.drop(id);
-      for (const other of others) other.failed(id, verdict, false);
+      for (const other of others) other.calls.failed(id, verdict, false);
     };
     return { carries, settle };
   }
@@ -123,7 +123,7 @@ export class ObjectSharing {
   /** Stores the changes in place that no request has saved. */
   #saveUnused(shared: SharedSession): void {
     const { id, sid, cells } = shared;
-    const base = { store: this.#store, id, sid, cells: new Map(cells), cookie: null, shared };
+    const base = { store: this.#store, id, sid, mark: null, cells: new Map(cells), cookie: null, shared };
     this.#saveValues(null, showSession(cells, null, this.#store.rules.values), base);
   }
 }

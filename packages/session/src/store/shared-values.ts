@@ -6,7 +6,7 @@ import type { Cell } from './values.ts';
 /** A request that has the objects of a session. */
 export interface SharingRequest {
   readonly context: CarriedRequest;
-  failed(id: SessionId, verdict: Verdict, isTold: boolean): void;
+  readonly calls: { failed(id: SessionId, verdict: Verdict, isTold: boolean): void };
 }
 
 /** An object of the app whose assignments take effect without a `set`. */

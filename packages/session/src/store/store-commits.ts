@@ -11,8 +11,7 @@ import {
   sessionLimitsDefault,
 } from '@limpet/core';
 import { assertSessionFits, decode, watchSize } from '../codec/codec.ts';
-import { errorOf, type PendingVerdict, type SessionHandle, safe, unstorable, type Verdict } from '../engine/engine.ts';
-import { refusalBy } from '../middleware/refusal.ts';
+import { type PendingVerdict, type SessionHandle, safe, type Verdict } from '../engine/engine.ts';
 import {
   assertReadable,
   schemaAfterChange,
@@ -26,8 +25,9 @@ import {
   randomRequestId,
   type WorkerRequestContext,
 } from '../runtime/runtime.ts';
+import type { Base } from './base.ts';
 import { andThen, type Pending } from './call-order.ts';
-import { changeExpiry, hasExpired, type WantedExpiry } from './expiry.ts';
+import { changeExpiry, hasExpired, hasLifetime, type WantedExpiry } from './expiry.ts';
 import type { StoreRules } from './store-rules.ts';
 import { generationAttribute, isAppData, isHiddenAttribute } from './stored-session.ts';
 
@@ -35,15 +35,16 @@ import { generationAttribute, isAppData, isHiddenAttribute } from './stored-sess
 export type StoreContext = Pick<WorkerRequestContext, 'request' | 'keyed'> & Partial<WorkerRequestContext>;
 
 /** A session that a request has opened or generated. It is committed under the request's id, so that a retry does not run the request again. */
-export interface OwnSession {
+export type OwnSession = Readonly<OwnState>;
+
+/** Only `StoreCommits` changes it, so other files get it as `OwnSession`. */
+interface OwnState {
   readonly id: SessionId;
   readonly sid: string;
   readonly req: IncomingMessage;
   readonly context: StoreContext;
   /** Null while there is none. */
   handle: SessionHandle | null;
-  /** The version that the request has read last. */
-  readMark: SessionHandle['mark'] | null;
   /** The request has generated the id. */
   readonly isGenerated: boolean;
   /** What the session's request log has of this request. */
@@ -66,7 +67,7 @@ export interface StoreWrite {
   readonly kind: 'replace' | 'overwrite' | 'merge' | 'touch';
   readonly id: SessionId;
   readonly sid: string;
-  readonly own: OwnSession | null;
+  readonly own: OwnState | null;
   /** The store has generated the id, and nothing is stored under it yet. */
   readonly isNew: boolean;
   /** The request that writes has generated the id. */
@@ -85,34 +86,6 @@ export interface StoreWrite {
   readonly settle: ((verdict: Verdict) => void) | undefined;
 }
 
-/** The result of a call that changes sessions: for the gate, and for the callback. */
-export interface CallResult {
-  readonly verdict: Verdict;
-  readonly error: unknown;
-}
-
-const resultOf = (verdict: Verdict): CallResult => ({ verdict, error: errorOf(verdict) });
-
-export const failure = (error: unknown): CallResult => ({
-  verdict: error instanceof LimpetError ? refusalBy(error) : unstorable,
-  error,
-});
-
-/** Never throws or rejects. `settle` gets the verdict before the next call on the session begins. */
-export function resultOfCall(work: () => PendingVerdict, settle?: (verdict: Verdict) => void): Pending<CallResult> {
-  let ended: Pending<CallResult>;
-  try {
-    const result = work();
-    ended = result instanceof Promise ? result.then(resultOf, failure) : resultOf(result);
-  } catch (error) {
-    ended = failure(error);
-  }
-  return andThen(ended, (known) => {
-    settle?.(known.verdict);
-    return known;
-  });
-}
-
 const isNoUse = (): boolean => false;
 
 /** Turns the calls of a store into reads and commits of its engine. The caller runs one at a time for each session. */
@@ -123,8 +96,37 @@ export class StoreCommits {
     this.#rules = rules;
   }
 
+  /** Lets the first write of `next` end `former`. Returns the id of the session that has to end, if any. */
+  replace(former: OwnState, next: OwnState | null): SessionId | null {
+    const isStored = Boolean(former.handle?.mark.version) && !former.handle?.deleted;
+    // A session that was never saved passes on the one that it had to end.
+    const endingId = isStored ? former.id : former.replaces;
+    former.replaces = null;
+    if (next !== null) next.replaces = endingId;
+    return endingId;
+  }
+
+  /** The generated id names no session after all, so it replaces none. */
+  discard(own: OwnState): void {
+    own.replaces = null;
+  }
+
+  /** The request no longer keeps its sessions open. */
+  close(sessions: readonly OwnState[], lastRead: Base | null): void {
+    for (const own of sessions) {
+      const { id, handle, isUsed, isGenerated, isClosed } = own;
+      if (isClosed) continue;
+      own.isClosed = true;
+      const engine = this.#rules.engine();
+      // In a memory store, a session without a lifetime would not need a `touch` to stay.
+      const isIdle = !isUsed && !isGenerated && lastRead?.id === id && !hasLifetime(lastRead.cookie);
+      if (isIdle && handle !== null && !handle.deleted) engine.touch(handle);
+      engine.close(id, own.context.request);
+    }
+  }
+
   /** Passes the stored session to `use`, or null. It is no use of the session. */
-  read<Result>(id: SessionId, own: OwnSession | null, use: (handle: SessionHandle | null) => Result): Pending<Result> {
+  read<Result>(id: SessionId, own: OwnState | null, use: (handle: SessionHandle | null) => Result): Pending<Result> {
     return this.#withSession(id, own, false, (handle, request) => {
       if (handle === null || !this.#rules.owns(handle.attributes, own?.req ?? null)) return use(null);
       if (!own?.isGenerated) this.#rules.engine().returned?.(handle);
@@ -140,14 +142,14 @@ export class StoreCommits {
     return this.#rules.lifeOf === undefined && hasExpired(handle, Date.now());
   }
 
-  /** Records a use of a session that is still as its request has read it, with these attributes. False if a `touch` would have to write more. */
-  recordUse(own: OwnSession, attributes: Iterable<string>, expiry: WantedExpiry): boolean {
+  /** Records a use of a session that is still as its request has `read` it. False if a `touch` would have to write more. */
+  recordUse(own: OwnState, read: Base, expiry: WantedExpiry): boolean {
     const { handle } = own;
     const rules = this.#rules;
-    if (handle === null || handle.mark !== own.readMark || handle.deleted || own.isClosed || this.isExpired(handle))
-      return false;
+    if (handle === null || read.cells === null || own.isGenerated || own.isClosed) return false;
+    if (handle.mark !== read.mark || handle.deleted || this.isExpired(handle)) return false;
     let isEmpty = true;
-    for (const name of attributes) isEmpty &&= !isAppData(name);
+    for (const name of read.cells.keys()) isEmpty &&= !isAppData(name);
     if (changeExpiry(handle, expiry, rules.idle, isEmpty, rules.engine()).attributes.length > 0) return false;
     if (rules.labels(handle, own.sid, own.req).length > 0) return false;
     rules.engine().touch(handle);
@@ -185,7 +187,7 @@ export class StoreCommits {
     });
   }
 
-  end(id: SessionId, own: OwnSession | null): PendingVerdict {
+  end(id: SessionId, own: OwnState | null): PendingVerdict {
     return this.#withSession(id, own, true, (handle, request) => {
       if (handle === null || !this.#rules.owns(handle.attributes, own?.req ?? null)) return safe;
       const engine = this.#rules.engine();
@@ -200,7 +202,7 @@ export class StoreCommits {
   }
 
   /** Adds a request's Idempotency-Key or its response to the request log, where no change has taken them along. */
-  logRequest(own: OwnSession, response: Uint8Array | null): PendingVerdict {
+  logRequest(own: OwnState, response: Uint8Array | null): PendingVerdict {
     const { handle, context, logged } = own;
     const keyed = keyOf(own, false);
     const isNeeded = logged === 'nothing' ? keyed !== null : logged === 'request' && response !== null;
@@ -295,7 +297,7 @@ export class StoreCommits {
   /** A request keeps its own session open until it ends. With `mayReuse` its handle is not compared with the store again. */
   #withSession<Result>(
     id: SessionId,
-    own: OwnSession | null,
+    own: OwnState | null,
     mayReuse: boolean,
     act: (handle: SessionHandle | null, request: RequestId) => Pending<Result>,
   ): Pending<Result> {

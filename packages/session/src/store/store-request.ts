@@ -1,35 +1,21 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createsProvisional, type LimpetError, type SessionId } from '@limpet/core';
 import { asJson } from '../codec/storable.ts';
-import { type PendingVerdict, type SessionHandle, safe, unknown, unstorable, type Verdict } from '../engine/engine.ts';
+import { type PendingVerdict, type SessionHandle, safe, unstorable } from '../engine/engine.ts';
 import { refuseRequest } from '../middleware/refusal.ts';
 import { lingerMs } from '../middleware/response.ts';
 import { currentRuntime, joinGate, type Participant, randomRequestId } from '../runtime/runtime.ts';
 import { type Base, baseOf, setBase } from './base.ts';
-import { andThen, type Caller } from './call-order.ts';
-import { hasLifetime } from './expiry.ts';
+import { andThen } from './call-order.ts';
 import type { SharedSession } from './shared-values.ts';
-import type { OwnSession, StoreCommits, StoreContext, StoreWrite } from './store-commits.ts';
-import type { StoreRules } from './store-rules.ts';
+import { type CalledStore, StoreCalls } from './store-calls.ts';
+import type { OwnSession, StoreContext } from './store-commits.ts';
 
 /** What a request needs of its store. */
-export interface RequestStore {
-  readonly rules: StoreRules;
-  readonly commits: StoreCommits;
-  readonly calls: { releaseHeldWrite(request: StoreRequest, response: Uint8Array | null): void };
+export interface RequestStore extends CalledStore {
   /** Stores the changes that the middleware would save too late or never. */
   saveUnsaved(request: StoreRequest): void;
 }
-
-/** A call whose change is not stored. `isTold`: the app has got the error. */
-interface Failure {
-  readonly id: SessionId | null;
-  readonly verdict: Verdict;
-  readonly isTold: boolean;
-}
-
-/** A response waits for the calls that callbacks make, and for theirs, up to this depth. An app may poll its store for ever. */
-const callbackDepthMax = 8;
 
 /** Whether the request's calls on the store count as its own. Each value can only give way to a later one. */
 type Membership =
@@ -50,36 +36,14 @@ type ResponsePhase =
   | 'sending';
 
 /**
- * The calls that one request makes on one store. A commit point is a moment at which bytes of the response are about to leave the worker.
- * There the gate calls `reach`, which holds the bytes back until the calls are done, and refuses the response if one has failed.
+ * One request, as one store and the gate see it. A commit point is a moment at which bytes of the response are about to leave the worker.
+ * There the gate calls `reach`, which holds the bytes back until the request's `calls` are done, and refuses the response if one has failed.
  */
-export class StoreRequest implements Participant, Caller {
+export class StoreRequest implements Participant {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
   readonly context: StoreContext;
-
-  // ——— Written by `StoreCalls`, which makes the request's calls finish in the order in which it has made them ———
-
-  /** Resolves when the request's latest call has called back; null if no call is pending. */
-  last: Promise<void> | null = null;
-  /** The request's pending call on all sessions, such as `clear`, for which its later calls wait. */
-  barrier: Promise<unknown> | null = null;
-
-  // ——— Written by the store ———
-
-  /** The object that has `session`: the request, or the framework's own. Null until the store's middleware runs. */
-  owner: { readonly session?: unknown } | null = null;
-  /** What the request has read last of its own session. */
-  lastRead: Base | null = null;
-  /** The write that the middleware has made in `res.end()`. It waits for the response, so that both are in one commit. */
-  heldWrite: StoreWrite | null = null;
-  /** The id of the request's own session, once the app has passed `store.set` another object for it than the middleware's. */
-  overwrittenId: SessionId | null = null;
-  /** These run before each commit point. */
-  readonly beforeCommit: (() => void)[] = [];
-
-  // ——— Its own state ———
-
+  readonly calls: StoreCalls;
   readonly #store: RequestStore;
   /** False under plain `node`, where no gate holds the response back. */
   readonly #isGated: boolean;
@@ -88,8 +52,11 @@ export class StoreRequest implements Participant, Caller {
   readonly #shared: SharedSession[] = [];
   /** The sessions that this request has destroyed; null stands for all. */
   readonly #destroyed: (SessionId | null)[] = [];
-  #failures: readonly Failure[] = [];
-  #hasWritten = false;
+  readonly #beforeCommit: (() => void)[] = [];
+  /** The object that has `session`: the request, or the framework's own. Null until the store's middleware runs. */
+  #owner: { readonly session?: unknown } | null = null;
+  #lastRead: Base | null = null;
+  #overwrittenId: SessionId | null = null;
   #membership: Membership = 'free';
   #phase: ResponsePhase = 'running';
   /** Set while the client has gone and the handler is still running. */
@@ -102,9 +69,28 @@ export class StoreRequest implements Participant, Caller {
     this.res = res;
     this.#isGated = context !== null;
     this.context = context ?? { request: randomRequestId(), keyed: null };
+    this.calls = new StoreCalls(store, this);
   }
 
-  // ——— Called by the store ———
+  /** The store's middleware runs. */
+  enter(owner: object): void {
+    this.#owner ??= owner;
+  }
+
+  /** The middleware's session object. */
+  get session(): unknown {
+    return this.#owner?.session;
+  }
+
+  /** What the request has read last of its own session. */
+  get lastRead(): Base | null {
+    return this.#lastRead;
+  }
+
+  /** `step` runs before each commit point. */
+  beforeCommit(step: () => void): void {
+    this.#beforeCommit.push(step);
+  }
 
   /** Makes the gate wait for this request's calls. `id`: the session that the client has presented. */
   join(id: SessionId | null): void {
@@ -130,16 +116,14 @@ export class StoreRequest implements Participant, Caller {
 
   /** The middleware opens or generates the request's session. Call it after the middleware has wrapped `res.end`. */
   begin(id: SessionId, sid: string, isGenerated: boolean): OwnSession {
-    const { req, context } = this;
     if (this.#own.length === 0) this.#watchEnd();
     this.join(isGenerated ? null : id);
     const own: OwnSession = {
       id,
       sid,
-      req,
-      context,
+      req: this.req,
+      context: this.context,
       handle: null,
-      readMark: null,
       isGenerated,
       logged: 'nothing',
       hasStoredKey: false,
@@ -158,7 +142,7 @@ export class StoreRequest implements Participant, Caller {
    */
   returnTo(id: SessionId): void {
     const at = this.#own.findIndex((own) => own.id === id);
-    if (at >= 0) for (const own of this.#own.splice(at + 1)) own.replaces = null;
+    if (at >= 0) for (const own of this.#own.splice(at + 1)) this.#store.commits.discard(own);
   }
 
   hasGenerated(id: SessionId): boolean {
@@ -167,7 +151,7 @@ export class StoreRequest implements Participant, Caller {
 
   /** Whether it may be a crawler's request. A user who gets a new id at a sign-in has come back with the old one. */
   get isFirstVisit(): boolean {
-    return this.lastRead === null && createsProvisional(this.req.method);
+    return this.#lastRead === null && createsProvisional(this.req.method);
   }
 
   /** Whether the request has generated this id, and nothing is stored under it yet. */
@@ -180,12 +164,26 @@ export class StoreRequest implements Participant, Caller {
    * Returns the base of the middleware's session object. Limpet does not see @fastify/session make that object in a reload, so it gets the
    * latest read as its base, before another read follows. The id tells it from the session of another store.
    */
-  keepBase(): Base | undefined {
-    const session = this.owner?.session as { sessionStoreId?: unknown; sessionId?: unknown } | null | undefined;
-    const read = this.lastRead;
+  #keepBase(): Base | undefined {
+    const session = this.session as { sessionStoreId?: unknown; sessionId?: unknown } | null | undefined;
+    const read = this.#lastRead;
     const isOfRead = read !== null && (session?.sessionStoreId ?? session?.sessionId) === read.sid;
     if (isOfRead && baseOf(session) === undefined) setBase(session, read);
     return baseOf(session);
+  }
+
+  /** If the app passes the request's own session in another object than the middleware's, that object overwrites the stored cookie. */
+  noteWrite(call: 'set' | 'touch', id: SessionId, session: unknown): void {
+    const base = this.current?.id === id && this.session !== session ? this.#keepBase() : undefined;
+    if (base === undefined) return;
+    // The middleware's next write has to store its cookie again.
+    base.cookie = null;
+    if (call === 'set') this.#overwrittenId = id;
+  }
+
+  /** Whether the app has passed `store.set` another object for this session than the middleware's. */
+  hasOverwritten(id: SessionId): boolean {
+    return this.#overwrittenId === id;
   }
 
   /** False for what a deep copy of a session has made of its request. */
@@ -203,13 +201,18 @@ export class StoreRequest implements Participant, Caller {
     return this.#isGated && this.#phase === 'ending' && !this.res.headersSent;
   }
 
+  /** The response is about to leave, and no gate holds it back. */
+  get isEndingUngated(): boolean {
+    return !this.#isGated && this.#phase === 'ending';
+  }
+
   get isSending(): boolean {
     return this.#phase === 'sending';
   }
 
   /** The store's middleware runs and has no session yet, so the next `get` is the middleware's. */
   get isAboutToOpen(): boolean {
-    return this.owner !== null && this.current === null && !this.isSending;
+    return this.#owner !== null && this.current === null && !this.isSending;
   }
 
   /** The app has begun or ended its response, or the request is over. */
@@ -218,18 +221,12 @@ export class StoreRequest implements Participant, Caller {
   }
 
   /** Remembers a read if it is one of the request's own session. */
-  noteRead(base: Base, mark: SessionHandle['mark']): void {
+  noteRead(base: Base): void {
     const own = this.current;
     if (own?.id !== base.id || own.isGenerated) return;
     // The middleware's present object belongs to the read before this one.
-    this.keepBase();
-    this.lastRead = base;
-    own.readMark = mark;
-  }
-
-  /** The latest read, if `session` is the middleware's object and was made from that read. */
-  lastReadOf(session: unknown): Base | null {
-    return this.lastRead === baseOf(session) && this.owner?.session === session ? this.lastRead : null;
+    this.#keepBase();
+    this.#lastRead = base;
   }
 
   /** `id` is null for all sessions. */
@@ -239,18 +236,6 @@ export class StoreRequest implements Participant, Caller {
 
   hasDestroyed(id: SessionId): boolean {
     return this.#destroyed.includes(id) || this.#destroyed.includes(null);
-  }
-
-  /** A `set` or `destroy` is stored, and takes the place of those on the same session that have failed. */
-  stored(id: SessionId | null, hasChanged: boolean): void {
-    this.#hasWritten ||= hasChanged;
-    if (this.#failures.length > 0) this.#failures = this.#failures.filter((failure) => failure.id !== id);
-  }
-
-  failed(id: SessionId | null, verdict: Verdict, isTold: boolean, error: unknown = null): void {
-    this.#failures = [...this.#failures, { id, verdict, isTold }];
-    // Without a gate, nothing else keeps the response from acknowledging the change.
-    if (!this.#isGated && this.#phase === 'ending' && error !== null) this.refuse(error as LimpetError);
   }
 
   /** Responds after a session error that the app has not caught. */
@@ -272,25 +257,23 @@ export class StoreRequest implements Participant, Caller {
 
   /** True once the middleware has called `set` or `touch` in `res.end()`. A memory store, too, would hold the response for a turn. */
   get mayCommitLater(): boolean {
-    return this.heldWrite !== null || (this.#phase === 'ending' && this.current?.isUsed === true);
+    return this.calls.isHolding || (this.#phase === 'ending' && this.current?.isUsed === true);
   }
 
   get hasOnlyRead(): boolean {
-    const isQuiet = this.heldWrite === null && this.last === null && this.context.keyed === null;
-    return isQuiet && this.beforeCommit.length + this.#shared.length === 0 && this.current?.logged === 'nothing';
+    const isQuiet = this.calls.isDone && this.context.keyed === null;
+    return isQuiet && this.#beforeCommit.length + this.#shared.length === 0 && this.current?.logged === 'nothing';
   }
 
   /** At a commit point: stores what is still unsaved, waits for the pending calls, and says whether the response may leave. */
   reach(response: Uint8Array | null): PendingVerdict {
-    for (const step of this.beforeCommit) step();
+    for (const step of this.#beforeCommit) step();
     for (const { stored } of this.#shared) for (const object of stored) if (object.request === this) object.save();
     // express-session could never again read a session that has no JSON.
     if (this.res.writableEnded || this.#jsonError() === null) this.#store.saveUnsaved(this);
-    else this.failed(null, unstorable, false);
-    // A response that may still be refused must not be stored.
-    this.#store.calls.releaseHeldWrite(this, this.last === null && this.#failures.length === 0 ? response : null);
-    if (this.last === null) return this.#conclude(response);
-    return this.#whenDone().then(() => this.#conclude(response));
+    else this.calls.failed(null, unstorable, false);
+    const pending = this.calls.flush(response);
+    return pending === null ? this.#conclude(response) : pending.then(() => this.#conclude(response));
   }
 
   delivered(): void {
@@ -315,7 +298,7 @@ export class StoreRequest implements Participant, Caller {
         session.stored = session.stored.filter(({ request }) => request !== this);
       }
       void andThen(verdict, () => {
-        this.#close();
+        this.#store.commits.close(this.#own, this.#lastRead);
         over?.();
       });
     };
@@ -325,13 +308,9 @@ export class StoreRequest implements Participant, Caller {
     else finish();
   }
 
-  async #whenDone(): Promise<void> {
-    for (let depth = 0; depth < callbackDepthMax && this.last !== null; depth += 1) await this.last;
-  }
-
   /** The verdict, once no call is pending. The first one also logs the request, for a retry. */
   #conclude(response: Uint8Array | null): PendingVerdict {
-    const refusal = this.#refusal();
+    const refusal = this.calls.refusal(this.res);
     if (this.#phase === 'sending') return refusal ?? safe;
     this.#phase = 'sending';
     const own = this.current;
@@ -339,33 +318,9 @@ export class StoreRequest implements Participant, Caller {
     // An open session does not expire, so an event stream must not keep it open.
     if (this.res.writableEnded) return verdict;
     return andThen(verdict, (known) => {
-      this.#close();
+      this.#store.commits.close(this.#own, this.#lastRead);
       return known;
     });
-  }
-
-  /** The app's own error page may leave, because it acknowledges nothing. */
-  #refusal(): Verdict | null {
-    if (this.#failures.length === 0) return null;
-    const isFinal = ({ verdict }: Failure): boolean => verdict.kind === 'duplicate' || verdict.kind === 'unloaded';
-    const final = this.#failures.find(isFinal);
-    if (final === undefined && this.res.statusCode >= 400 && this.#failures.some(({ isTold }) => isTold)) return null;
-    const { verdict } = final ?? (this.#failures[0] as Failure);
-    // These tell the client that nothing was saved.
-    return this.#hasWritten && (verdict.kind === 'unwritable' || verdict.kind === 'rejected') ? unknown : verdict;
-  }
-
-  #close(): void {
-    for (const own of this.#own) {
-      const { id, handle, isUsed, isGenerated, isClosed } = own;
-      if (isClosed) continue;
-      own.isClosed = true;
-      const engine = this.#store.rules.engine();
-      // In a memory store, a session without a lifetime would not need a `touch` to stay.
-      const isIdle = !isUsed && !isGenerated && this.lastRead?.id === id && !hasLifetime(this.lastRead.cookie);
-      if (isIdle && handle !== null && !handle.deleted) engine.touch(handle);
-      engine.close(id, this.context.request);
-    }
   }
 
   #watchEnd(): void {

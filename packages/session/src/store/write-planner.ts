@@ -41,11 +41,8 @@ export class WritePlanner {
 
   planSet(request: StoreRequest | null, session: StoredSession, base: Base): StoreWrite {
     // As in a memory store, the later of two objects that one request sets stays whole.
-    const followsOtherObject = request?.overwrittenId === base.id;
-    if (request !== null && bypassesMiddleware(request, base.id, session)) {
-      forgetMiddlewareCookie(request);
-      if (baseOf(request.owner?.session) !== undefined) request.overwrittenId = base.id;
-    }
+    const followsOtherObject = request?.hasOverwritten(base.id) === true;
+    request?.noteWrite('set', base.id, session);
     return this.#advance(request, session, base, followsOtherObject);
   }
 
@@ -64,7 +61,7 @@ export class WritePlanner {
     const base = baseOf(session);
     const own = request?.ownOf(id) ?? null;
     const expiry = this.expiryOf(session, sid, own !== null && base?.id === id ? base.cookie : null, own);
-    if (request !== null && bypassesMiddleware(request, id, session)) forgetMiddlewareCookie(request);
+    request?.noteWrite('touch', id, session);
     return {
       kind: 'touch',
       id,
@@ -92,7 +89,7 @@ export class WritePlanner {
     if (known !== undefined && this.#mayBuildOn(known, request, id)) return known;
     const isOfMiddleware = known === undefined && requestIn(session) !== undefined;
     const lastRead = isOfMiddleware ? this.#lastReadFor(request, id, session as object) : null;
-    const base = lastRead ?? { store: this.#store, id, sid, cells: null, cookie: null, shared: undefined };
+    const base = lastRead ?? { store: this.#store, id, sid, mark: null, cells: null, cookie: null, shared: undefined };
     // The next `set` of this object builds on this one, unless the object is the app's own or that of another session.
     if (isOfMiddleware || (known?.store === this.#store && known.id === id)) setBase(session, base);
     else if (known === undefined && isOfFastify(session)) warnOnce('LIMPET_STORE_UNMERGED', unmerged);
@@ -165,16 +162,6 @@ export class WritePlanner {
       Date.now(),
     );
   }
-}
-
-/** Whether the request writes its own session through another object than the middleware's. */
-const bypassesMiddleware = (request: StoreRequest, id: SessionId, session: unknown): boolean =>
-  request.current?.id === id && request.owner?.session !== session;
-
-/** Another object overwrites the stored cookie, so the middleware's next write has to store its own again. */
-function forgetMiddlewareCookie(request: StoreRequest): void {
-  const base = request.keepBase();
-  if (base !== undefined) base.cookie = null;
 }
 
 const unmerged =
