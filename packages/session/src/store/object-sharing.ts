@@ -2,7 +2,7 @@ import type { CarriedRequest, SessionId } from '@limpet/core';
 import { setImmediate } from '../engine/deferral.ts';
 import type { Verdict } from '../engine/engine.ts';
 import { type Base, baseOf, type Differences, markRead, readOf } from './base.ts';
-import type { StoreCallback } from './call-order.ts';
+import type { StoreCallback } from './pending.ts';
 import { type SharedSession, SharedValues } from './shared-values.ts';
 import type { RequestStore, StoreRequest } from './store-request.ts';
 import { type StoredSession, showSession } from './stored-session.ts';

@@ -3,7 +3,7 @@ import { setImmediate } from '../engine/deferral.ts';
 import { errorOf, type PendingVerdict, unknown, unstorable, type Verdict } from '../engine/engine.ts';
 import { assignError, warnOnce } from '../engine/request-errors.ts';
 import { refusalBy, warnUncaught } from '../middleware/refusal.ts';
-import { andThen, type Pending, type StoreCallback } from './call-order.ts';
+import { andThen, type Pending, type StoreCallback } from './pending.ts';
 import type { StoreCommits, StoreWrite } from './store-commits.ts';
 import type { StoreRules } from './store-rules.ts';
 

@@ -26,8 +26,8 @@ import {
   type WorkerRequestContext,
 } from '../runtime/runtime.ts';
 import type { Base } from './base.ts';
-import { andThen, type Pending } from './call-order.ts';
 import { changeExpiry, hasExpired, hasLifetime, type WantedExpiry } from './expiry.ts';
+import { andThen, type Pending } from './pending.ts';
 import type { StoreRules } from './store-rules.ts';
 import { generationAttribute, isAppData, isHiddenAttribute } from './stored-session.ts';
 

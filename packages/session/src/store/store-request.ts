@@ -6,7 +6,7 @@ import { refuseRequest } from '../middleware/refusal.ts';
 import { lingerMs } from '../middleware/response.ts';
 import { currentRuntime, joinGate, type Participant, randomRequestId } from '../runtime/runtime.ts';
 import { type Base, baseOf, setBase } from './base.ts';
-import { andThen } from './call-order.ts';
+import { andThen } from './pending.ts';
 import type { SharedSession } from './shared-values.ts';
 import { type CalledStore, StoreCalls } from './store-calls.ts';
 import type { OwnSession, StoreContext } from './store-commits.ts';
