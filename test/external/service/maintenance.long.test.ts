@@ -19,10 +19,10 @@ function push(name: string): Promise<string> {
   return host.run(
     [
       'cd /srv/work\ngit init -qb main . 2>/dev/null || true\nchown -R shop: .',
-      `while sleep 0.2; do curl -s ${url}/; done >/dev/null &`,
+      `while sleep 0.2; do curl -s ${url}/; done >/dev/null & visitor=$!`,
       `runuser -u shop -- sh -c 'git add -A && git -c user.name=a -c user.email=a@localhost commit -qm ${name}'`,
       'runuser -u shop -- env OVER=2s git push /var/lib/shop/repo.git main 2>&1 || echo "git has exited with $?"',
-      'kill $!',
+      'kill $visitor',
     ].join('\n'),
   );
 }
