@@ -79,7 +79,7 @@ beforeAll(async () => {
     [
       `echo {} >package.json\nmv ${tarballName} limpet.tgz\nnpm install ./limpet.tgz express express-session`,
       'for name in docs wiki; do cp -a node_modules package*.json /srv/$name; done',
-      'apt-get install -y certbot git haproxy',
+      'apt-get install -y certbot git haproxy restic',
     ].join('\n'),
   );
   await startAuthority(host);
@@ -127,11 +127,19 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
       expect(await host.run(`limpet notify --test\ncat ${inbox}`)).toContain('this is a test');
       for (const command of ['dashboard', 'top'])
         expect(await host.refusal(`limpet ${command}`)).toContain('is asleep');
-      await host.run('limpet check\n! curl -s 127.0.0.1:9090/metrics\nsystemctl reload limpet-front');
+      await host.run('limpet check\nlimpet releases\n! curl -s 127.0.0.1:9090/metrics\nsystemctl reload limpet-front');
       await host.run(
         'cd /srv/wiki\nnpx limpet service install --static public --domain wiki.test\nlimpet service uninstall',
       );
     });
+  });
+
+  test('is backed up in its sleep, without its sessions, which may be outdated by a restore', async () => {
+    const restic = 'RESTIC_PASSWORD=secret restic -q -r /var/backups/limpet';
+    await expectToSleepThrough(() => host.run('RESTIC_PASSWORD=secret limpet backup setup /var/backups/limpet'));
+    const files = await host.run(`${restic} find '*' | grep ^/var/lib/shop/limpet/`);
+    expect([await host.run('ls /var/lib/shop/limpet/sessions'), files]).not.toContain('');
+    expect(files).not.toContain('/sessions/');
   });
 
   test('stays awake for an event stream, a WebSocket and limpet run, but not for an open dashboard', async () => {
@@ -171,6 +179,16 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
     await host.run('limpet rollback --previous');
     await untilAsleep();
     await expectSession();
+    const { releases } = JSON.parse(await expectToSleepThrough(() => host.run('limpet releases --json')));
+    for (const [{ id }, word] of [
+      [releases[0], 'hello'],
+      [releases.at(-1), 'visit'],
+    ]) {
+      await untilAsleep();
+      await host.run(`limpet rollback --to ${id}`);
+      await untilAsleep();
+      expect(await host.run(`${curl} https://shop.test/`)).toBe(`${word} ${++visits}`);
+    }
   });
 
   test('wakes for a restart and for maintenance, which lasts through its sleep', async () => {
