@@ -115,5 +115,5 @@ while (starts.size <= cycles && seen.failures.length === 0) {
   ]);
   await Promise.all(plans.map((plan) => visit(...plan)));
 }
-console.log(JSON.stringify({ ...seen, cycles: starts.size - 1 }));
+process.stdout.write(JSON.stringify({ ...seen, cycles: starts.size - 1 }));
 process.exit();
