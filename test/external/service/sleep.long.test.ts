@@ -135,9 +135,9 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
   });
 
   test('is backed up in its sleep, without its sessions, which may be outdated by a restore', async () => {
-    const restic = 'RESTIC_PASSWORD=secret restic -q -r /var/backups/limpet';
+    const restic = 'RESTIC_PASSWORD=secret restic -r /var/backups/limpet';
     await expectToSleepThrough(() => host.run('RESTIC_PASSWORD=secret limpet backup setup /var/backups/limpet'));
-    const files = await host.run(`${restic} find '*' | grep ^/var/lib/shop/limpet/`);
+    const files = await host.run(`${restic} find '*' | grep /var/lib/shop/limpet/`);
     expect([await host.run('ls /var/lib/shop/limpet/sessions'), files]).not.toContain('');
     expect(files).not.toContain('/sessions/');
   });
@@ -236,6 +236,11 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
         await expectStopped();
         await host.run('systemctl start shop');
       }
+    await expectSession();
+  });
+
+  test('still wakes after many restarts in a row, which systemd passes on to its target', async () => {
+    await whileHeld(() => host.run('for count in {1..8}; do systemctl restart limpet-sleep-shop.target || exit; done'));
     await expectSession();
   });
 
