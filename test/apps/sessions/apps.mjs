@@ -2,11 +2,13 @@
 import fastifySession from '@fastify/session';
 import { getRequestListener } from '@hono/node-server';
 import earlierFastifySession from 'fastify-session-11.1';
+import Koa from 'koa';
+import Koa3 from 'koa3';
 import { app as expressSession } from './express-session.mjs';
 import { app as fastify } from './fastify.mjs';
 import { makeApp as withFastifySession } from './fastify-session.mjs';
 import { app as hono } from './hono.mjs';
-import { app as koa } from './koa.mjs';
+import { makeApp as withKoa } from './koa.mjs';
 import { onExpress, onFastify } from './nest.mjs';
 import { app as next } from './next.mjs';
 
@@ -21,7 +23,8 @@ export const apps = {
   'fastify-session': await withFastifySession(fastifySession),
   'fastify-session-11.1': await withFastifySession(earlierFastifySession),
   hono: getRequestListener(hono.fetch),
-  koa: koa.callback(),
+  koa: withKoa(Koa).callback(),
+  koa3: withKoa(Koa3).callback(),
   'nest-express': onExpress.getHttpAdapter().getInstance(),
   'nest-fastify': (req, res) => onFastify.getHttpAdapter().getInstance().routing(req, res),
   next,

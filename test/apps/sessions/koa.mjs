@@ -1,9 +1,5 @@
-import Koa from 'koa';
 import { limpetSession } from 'limpet/koa';
 import { add, logIn, show } from './account.mjs';
-
-export const app = new Koa();
-app.use(limpetSession());
 
 const routes = {
   login: async (ctx, name) => {
@@ -13,8 +9,10 @@ const routes = {
   add: (ctx, item) => add(ctx.session, item),
   logout: (ctx) => ctx.session.destroy(),
 };
-app.use(async (ctx) => {
-  const [, action, argument] = ctx.path.split('/');
-  if (ctx.method === 'POST') await routes[action](ctx, argument);
-  ctx.body = show(ctx.session);
-});
+
+export const makeApp = (Koa) =>
+  new Koa().use(limpetSession()).use(async (ctx) => {
+    const [, action, argument] = ctx.path.split('/');
+    if (ctx.method === 'POST') await routes[action](ctx, argument);
+    ctx.body = show(ctx.session);
+  });

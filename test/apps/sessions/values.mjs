@@ -9,6 +9,7 @@ import expressSession from 'express-session';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import Koa from 'koa';
+import Koa3 from 'koa3';
 import { session } from 'limpet';
 import { limpet as forExpress } from 'limpet/express-session';
 import { limpetSession as fastifyAdapter } from 'limpet/fastify';
@@ -105,17 +106,21 @@ async function onFastify(...plugin) {
   return app.routing;
 }
 
-const koa = new Koa().use(koaAdapter()).use(async (ctx) => {
-  ctx.body = await act(ctx.session, ctx.url);
-});
-koa.silent = true;
+function onKoa(Application) {
+  const koa = new Application().use(koaAdapter()).use(async (ctx) => {
+    ctx.body = await act(ctx.session, ctx.url);
+  });
+  koa.silent = true;
+  return koa.callback();
+}
 const hono = new Hono().use(honoAdapter()).get('*', async (c) => c.text(await act(c.get('session'), c.req.url)));
 hono.onError((_, c) => c.text('', 500));
 
 const apps = {
   session: onExpress(session()),
   fastify: await onFastify(fastifyAdapter),
-  koa: koa.callback(),
+  koa: onKoa(Koa),
+  koa3: onKoa(Koa3),
   hono: getRequestListener(hono.fetch, { overrideGlobalObjects: false }),
   'express-session': onExpress(expressSession({ ...forExpress(), secret })),
   'fastify-session': await onFastify(fastifySession, { ...forFastify(), secret, cookie: { secure: false } }),

@@ -47,6 +47,7 @@ const apps = [
   'fastify-session-11.1',
   'hono',
   'koa',
+  'koa3',
   'nest-express',
   'nest-fastify',
   'next',

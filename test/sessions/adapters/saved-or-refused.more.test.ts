@@ -6,7 +6,7 @@ import { Client } from '../../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../../support/cluster.ts';
 
 const app = fileURLToPath(new URL('../../apps/sessions/values.mjs', import.meta.url));
-const own = ['session', 'fastify', 'koa', 'hono'];
+const own = ['session', 'fastify', 'koa', 'koa3', 'hono'];
 const foreign = ['express-session', 'fastify-session', 'unchanged-express', 'unchanged-genid', 'unchanged-fastify'];
 
 /** A kind of value that the app knows, and its parts. */

@@ -105,6 +105,11 @@ app.use((ctx) => {
   ctx.session.count = 'one';
   ctx.body = ctx.session.id;
 });
+new Koa<{ user: string }, { db: object }>().use(limpetSession()).use((ctx) => {
+  // @ts-expect-error of another type
+  ctx.session.count = ctx.state.user;
+  ctx.body = ctx.session.count;
+});
 `,
   next: `
 import { getSession } from 'limpet/next';
@@ -121,7 +126,16 @@ export async function Page(): Promise<string> {
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const compiler = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');
-const flags = '--ignoreConfig --noEmit --strict --module nodenext --target es2023 --types node --skipLibCheck';
+const options = {
+  noEmit: true,
+  strict: true,
+  module: 'nodenext',
+  target: 'es2023',
+  types: ['node'],
+  skipLibCheck: true,
+};
+/** Koa 4 has its own types, and apps with an earlier Koa have these. */
+const koa3 = { koa: [join(root, 'node_modules/@types/koa/index.d.ts')] };
 let folder = '';
 beforeAll(async () => {
   // Inside node_modules, so that everything resolves as it does for an app.
@@ -133,13 +147,15 @@ afterAll(() => rm(folder, { recursive: true }));
 
 test.each([
   // Compiled separately, because limpet/fastify and @fastify/session both declare request.session.
-  [['express-session', 'fastify-session']],
-  [['declared', 'fastify', 'hono', 'koa', 'next']],
-])('compiles apps that declare their attributes: %j', async (names) => {
+  [['express-session', 'fastify-session'], {}],
+  [['declared', 'fastify', 'hono', 'koa', 'next'], {}],
+  [['declared', 'koa'], koa3],
+])('compiles apps that declare their attributes: %j', async (names, paths) => {
   const texts = { ...apps, declared };
   const files = names.map((name) => join(folder, `${name}.mts`));
   await Promise.all(names.map((name, at) => writeFile(files[at] ?? '', texts[name as keyof typeof texts] ?? '')));
-  const args = [compiler, ...flags.split(' '), ...files];
+  await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: { ...options, paths }, files }));
+  const args = [compiler, '-p', folder];
   const compiled = await promisify(execFile)(process.execPath, args, { cwd: root }).catch((error: unknown) => error);
   expect((compiled as { stdout: string }).stdout).toBe('');
 });

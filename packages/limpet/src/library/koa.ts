@@ -3,15 +3,18 @@
  *
  *     app.use(limpetSession());
  */
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { enterSession, refuseUncaught, type Session, type SessionOptions, session } from '@limpet/session';
 import type { Middleware } from 'koa';
 
 declare module 'koa' {
+  // Every context of @types/koa, which is for Koa 2 and 3, has this interface.
   interface ExtendableContext {
     /** The session of this request; undefined once it is destroyed. */
     readonly session: Session;
   }
+  // Every context of Koa 4's own types has this one.
+  interface DefaultContext extends Pick<ExtendableContext, 'session'> {}
 }
 
 export type { Session, SessionOptions } from '@limpet/session';
@@ -20,7 +23,7 @@ export type { Session, SessionOptions } from '@limpet/session';
 export function limpetSession(options?: SessionOptions): Middleware {
   const enter = session(options);
   return async (ctx, next) => {
-    await enterSession(enter, ctx.req, ctx.res);
+    await enterSession(enter, ctx.req as IncomingMessage, ctx.res as ServerResponse);
     Object.defineProperty(ctx, 'session', {
       configurable: true,
       enumerable: true,
@@ -29,7 +32,7 @@ export function limpetSession(options?: SessionOptions): Middleware {
     try {
       await next();
     } catch (error) {
-      // Once the headers are sent, Koa neither reports an error to the client nor ends the response.
+      // Once the headers are sent, Koa before 4 neither reports an error to the client nor ends the response.
       if (ctx.headerSent) refuseUncaught(error);
       throw error;
     }
