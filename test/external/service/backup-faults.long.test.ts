@@ -20,6 +20,12 @@ if [ "$1" = backup ] && [ -e /run/hold ]; then
   rm /run/held
   [ ! -e /run/in-view ] || sh /run/in-view >/run/in-view.out 2>&1
 fi
+if [ "$1" = forget ] && [ -e /run/kill-forget ]; then
+  rm /run/kill-forget
+  /opt/restic "$@" &
+  until ls /mnt/vault/limpet/locks | grep -qx '[0-9a-f]*'; do :; done
+  kill -KILL $! $$
+fi
 [ "$1" = backup ] && [ -e /run/slow ] && set -- "$@" --limit-upload 100
 exec /opt/restic "$@"
 `;
@@ -164,6 +170,24 @@ describe.each([
     expect(await host.run('ls /mnt/vault/limpet/locks\nls /var/lib/limpet-backup')).toMatch(/^[0-9a-f]{64}\nlast$/);
     await expectRecovery(before);
     expect(await host.run('ls /mnt/vault/limpet/locks')).toBe('');
+  });
+
+  test('the exclusive lock of a thinning that is killed does not block the next backup', async () => {
+    const killed = await host.run('touch /run/kill-forget\nlimpet backup --service docs\nls /mnt/vault/limpet/locks');
+    expect(killed).toMatch(/no old snapshot was removed: restic was killed\n[0-9a-f]{64}$/);
+    expect(await host.run('limpet backup --service docs\nls /mnt/vault/limpet/locks')).toMatch(
+      /^docs: stored a complete.*$/,
+    );
+  });
+
+  test('a snapshot is marked as incomplete afterwards if restic could not read a file', async () => {
+    // A read at the start of this file fails.
+    const file = '/srv/docs/public/unreadable';
+    await host.run(`touch ${file}\nmount --bind /proc/1/mem ${file}`);
+    const { code, stdout } = await host.attempt('limpet backup --service docs');
+    await host.run(`umount ${file}\nrm ${file}`);
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/could not read a file: .*unreadable/)]);
+    expect((await listSnapshots('docs')).slice(-2)).toMatchObject([{ isComplete: true }, { isComplete: false }]);
   });
 
   test('odd names of databases are copied, and their journals left out', async () => {

@@ -169,7 +169,8 @@ describe('a fresh server', () => {
 
   test('gets all sites back with one command, with every acknowledged write', async () => {
     const output = await fresh.run(`export RESTIC_PASSWORD=${password}\n${nextBlock()}`);
-    expect(output).not.toContain('warning');
+    // That warning depends on the machine's limit of open files.
+    expect(output).not.toMatch(/warning(?!: the front holds only)|stays as it is/);
     expect(output).toContain('stays stopped until you have loaded /var/lib/wiki/restored-dumps/wiki.sql');
     expect(output).toContain('\n  limpet undrain mail --service shop\n');
     expect(await fresh.run('restic version')).not.toContain('0.14');

@@ -108,9 +108,11 @@ async function storeOne({ name }: Service, run: BackupRun): Promise<BackupOutcom
   const { say, signal } = run;
   const sayOfSite: Say = (line) => say(`${name}: ${line}`);
   try {
-    const { added = 'nothing', problems } = await storeSite(name, { ...run, say: sayOfSite });
+    const { added, problems } = await storeSite(name, { ...run, say: sayOfSite });
     for (const problem of problems) sayOfSite(`warning: ${problem}`);
-    sayOfSite(`stored ${problems.length === 0 ? 'a complete' : 'an incomplete'} snapshot, which has added ${added}`);
+    sayOfSite(
+      `stored ${problems.length === 0 ? 'a complete' : 'an incomplete'} snapshot${added ? `, which has added ${added}` : ''}`,
+    );
     return problems.length === 0 ? 'complete' : 'incomplete';
   } catch (error) {
     // Ctrl-C ends a program for which this process waits, before this process has seen the signal.

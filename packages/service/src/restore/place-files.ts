@@ -1,10 +1,11 @@
 import { chmodSync, chownSync, mkdirSync, readdirSync, renameSync, rmdirSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { findUntrusted } from '@limpet/config';
 import type { SnapshotManifest, StoredPath } from '../backup/manifest.ts';
 import { isMountPoint } from '../backup/snapshot-view.ts';
 import { isInside, withSqliteParts } from '../files/app-files.ts';
 import { draftOf, makeFolderWithMode, realOf, statOf } from '../machine/changes.ts';
-import { runProgram, serviceError } from '../machine/machine.ts';
+import { runProgram, serviceError, tryProgram } from '../machine/machine.ts';
 import { atName, resolveSafely, withPinned } from '../machine/root-changes.ts';
 import { readServices } from '../records/installed-services.ts';
 import { removeTree } from './unpack.ts';
@@ -48,18 +49,23 @@ export function moveAside(path: string, ending: string, say: Say): void {
   say(`moved ${path} to ${path}${ending}`);
 }
 
+/** Root does not look into what another user can change. */
+const differs = (path: string, unpacked: string): boolean =>
+  findUntrusted(path) !== null ||
+  !tryProgram(['diff', '--recursive', '--brief', '--no-dereference', path, unpacked]).isOk;
+
 /** What is in the way gets a name with `ending`. */
 export function placeFiles({ paths, service }: SnapshotManifest, files: string, ending: string, say: Say): void {
   for (const stored of paths) {
     const { path, isOwn } = stored;
     // It has come with the path around it.
     if (statOf(files + path) === undefined) continue;
-    if (isTaken(path) && (!isOwn || findOtherUser(path, service.name) !== undefined))
-      say(`${path} exists, and stays as it is, because other programs may use it`);
-    else {
+    const isKept = isTaken(path) && (!isOwn || findOtherUser(path, service.name) !== undefined);
+    if (!isKept) {
       const place = findPlace(path, files);
       (isMountPoint(place) ? fillMountPoint : placePath)(files + path, place, ending, say);
-    }
+    } else if (differs(path, files + path))
+      say(`${path} differs from the snapshot, and stays as it is, because other programs may use it`);
     for (const alias of stored.aliases) placeAlias(stored, inRealFolder(alias, files), ending, say);
   }
 }
