@@ -141,7 +141,7 @@ describe.each([
     await host.run(`${addLargeUpload}\nmount -o remount,size=10m /mnt/vault`);
     const { code, stdout } = await host.attempt('limpet backup --service shop');
     await host.run('mount -o remount,size=200m /mnt/vault');
-    expect([code, stdout]).toEqual([1, expect.stringContaining(`there is no room in ${repository}`)]);
+    expect([code, stdout]).toEqual([1, expect.stringMatching(`there is (probably )?no room in ${repository}`)]);
     await expectRecovery(before);
   });
 
@@ -160,7 +160,7 @@ describe.each([
     const before = await listSnapshots();
     await host.run(`${addLargeUpload}\ntouch /run/slow\nsystemctl start --no-block limpet-backup`);
     await host.until(
-      "pgrep -f 'limpet-service=shop.*--limit-upload'\nls /mnt/vault/limpet/locks | grep -x '[0-9a-f]*'",
+      "pgrep -ax restic | grep 'service=shop.*--limit-upload'\nls /mnt/vault/limpet/locks | grep -x '[0-9a-f]*'",
     );
     await host.run('journalctl --sync --rotate --vacuum-time=1us\nrm /run/slow');
     await host.run(
@@ -358,10 +358,10 @@ test('a database for whose copy the disk has no room is stored as it is, and mar
 
 test.each([
   'setfacl --recursive',
-  'systemctl disable --now shop.socket',
+  'systemctl disable,--now,shop.socket',
   'renameSync /var/lib/limpet-backup/restores/shop/files/var/lib/shop',
   'renameSync /etc/limpet/shop.service.json.new',
-  'systemctl restart shop.service',
+  'systemctl restart,shop.service',
 ])('a restore that is killed at `%s` is finished by the same command, and loses nothing', async (step) => {
   const before = await curl();
   await host.run('rm -rf /var/lib/shop.before-*');

@@ -137,8 +137,11 @@ export class Restic {
     const { code, stderr } = result;
     if (hasWrongPassword(result))
       return serviceError(`the password does not open ${this.name}: set RESTIC_PASSWORD to that repository's password`);
-    // restic repeats an error for each attempt, and may add a stack.
-    const lines = new Set(stderr.split(/\r?\n/).filter((line) => !/^\s|^$|^[\w./-]+\.[\w.()*]+$/.test(line)));
+    // restic may add a stack, and reports each attempt. The attempts matter only if it has not come to an end.
+    const all = stderr.split(/\r?\n/).filter((line) => !/^\s|^$|^[\w./-]+\.[\w.()*]+$/.test(line));
+    const lines = new Set(
+      all.filter((line) => !(line.includes('error, retrying after') && /^Fatal: (?!restic)/m.test(stderr))),
+    );
     const said = this.#withoutSecrets([...lines].slice(-errorLinesMax).join('\n'));
     const cause = code === null ? 'restic was killed' : this.#explain(stderr);
     return serviceError(said === '' ? cause : `${cause}. restic says:\n${said}`);
@@ -148,6 +151,8 @@ export class Restic {
     const { name } = this;
     if (/no space left|quota exceeded|storage ?full|insufficient storage/i.test(stderr))
       return `there is no room in ${name}, or for restic's files on this server`;
+    // SFTP has no code for a full disk, and restic 0.14 does not ask for the free space.
+    if (stderr.includes('SSH_FX_FAILURE')) return `there is probably no room in ${name}, which refuses to write`;
     // restic may exit before it has passed on what ssh says.
     if (stderr.includes('unable to start the sftp session'))
       return `root cannot log in to ${name}: check that root's ssh reaches that machine, and asks for neither a passphrase nor a confirmation`;
