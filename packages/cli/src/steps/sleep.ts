@@ -58,15 +58,19 @@ export async function printAsleep(call: Invocation, runDir: string): Promise<boo
   const closed = record === null ? {} : { maintenance: { sinceMs: record.sinceMs } };
   const [domain] = domainsOf(service);
   const live = findLiveCommit(call, runDir, null);
-  printResult(call, { asleep: { sinceMs }, ...(live && { commit: live.commit }), ...closed }, [
-    `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
-    ...formatMaintenance(closed),
-    ...(live === null ? [] : [live.line]),
-    ...formatBackup(backup),
-    ...findFrontWarnings(service),
-    ...warnOfOpenFolder(service),
-    ...formatOutsideProblems({ ...(backup && { backup }), ...(notifyFailure && { notifyFailure }) }),
-  ]);
+  printResult(
+    call,
+    { asleep: { sinceMs }, ...(live && { commit: live.commit }), ...closed, ...(backup && { backup }) },
+    [
+      `${service.name} is asleep ${formatSince(sinceMs)}. The next request${domain ? ` to https://${domain}/` : ''} wakes it`,
+      ...formatMaintenance(closed),
+      ...(live === null ? [] : [live.line]),
+      ...formatBackup(backup),
+      ...findFrontWarnings(service),
+      ...warnOfOpenFolder(service),
+      ...formatOutsideProblems({ ...(backup && { backup }), ...(notifyFailure && { notifyFailure }) }),
+    ],
+  );
   return true;
 }
 
