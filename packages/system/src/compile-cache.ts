@@ -27,6 +27,8 @@ export function enableCompileCache(folder: string | undefined): void {
 /**
  * The same for a supervisor, which loads its code before it has opened the run directory. So the directory must exist already, and be
  * closed to other users. Root gets no cache, because it may have to run the app as somebody else.
+ *
+ * @public bin/limpet.js calls it.
  */
 export function enableSupervisorCache(runDir: string | undefined): void {
   const uid = process.getuid?.();

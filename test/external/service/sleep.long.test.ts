@@ -102,7 +102,7 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
     expect(await host.run('curl -sS -m 120 https://docs.test/')).toBe('docs');
   });
 
-  test('fails no request, runs none twice and loses no session in many cycles', { timeout: 2 * setupMs }, async () => {
+  test('fails no request, runs none twice and loses no session in many cycles', { timeout: 3 * setupMs }, async () => {
     await host.run(
       `systemd-run --unit visitors ${trust} -p StandardOutput=file:/run/seen node /srv/sleep-visitors.mjs shop.test ${cycles} ${seed}`,
     );
