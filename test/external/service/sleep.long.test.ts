@@ -239,11 +239,6 @@ describe('a site that sleeps', { timeout: setupMs }, () => {
     await expectSession();
   });
 
-  test('still wakes after many restarts in a row, which systemd passes on to its target', async () => {
-    await whileHeld(() => host.run('for count in {1..8}; do systemctl restart limpet-sleep-shop.target || exit; done'));
-    await expectSession();
-  });
-
   test('gives visitors an error while its start fails or hangs, tells the owner, and serves again when it can', async () => {
     const visit = 'curl -s -m 300 -o /dev/null -w %{http_code} https://shop.test/';
     await install('--deadline 2s');

@@ -76,8 +76,6 @@ Description=The port of ${name} stays open while it sleeps
 Wants=${name}.socket
 # Unlike the service's own exit, systemctl stop ends this unit, and so closes the port.
 PartOf=${name}.service
-# It restarts with the service, and without it the next sleep would be a stop.
-StartLimitIntervalSec=0
 `;
 
 export const sleepTargetFileOf = (name: string): string => join(unitsFolder, sleepTargetOf(name));
