@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { dayMs, tlsFixture, writeCertificate } from '../../support/dated-certificate.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { appAt } from './app.ts';
 import { TestHost } from './host.ts';
@@ -62,11 +63,13 @@ test('a day of pushes, rollbacks, restarts, reloads, scaling, kills, an upgrade,
   for (const change of ['echo >one.txt', 'echo >two.txt'])
     expect(await store.push(change)).not.toContain('git has exited');
   const words = [
-    ...['rollback --previous', 'restart', 'reload', 'scale 3', 'scale 2', 'kill n1', 'kill queue', 'restart queue'],
+    ...['rollback --previous', 'restart', 'reload', 'scale 3', 'kill n1', 'kill queue', 'restart queue'],
     ...['drain n2', 'undrain n2', 'maintenance on', 'maintenance off', 'upgrade'],
   ];
   await store.run(words.map((one) => `limpet ${one}`).join('\n'));
   await store.run('limpet deploy /var/lib/store/current/app.mjs --keep-old 1h --over 0s\nlimpet rollback');
+  await store.run('limpet scale 1\nlimpet restart');
+  expect(await store.push('echo >three.txt')).not.toContain('git has exited');
   await host.run('systemctl restart store\nsystemctl reload store\nlimpet stop --service store\nsystemctl start store');
   await host.reboot();
   await host.until('systemctl is-active store');
@@ -114,6 +117,20 @@ test('sleeping and waking send nothing, and a failed wake is told', async () => 
   await host.run('mv /srv/gone /var/lib/store/shared/.env');
   await receive('start-failed-resolved');
 }, 400_000);
+
+test("a backup tells of its failure, and of a sleeping site's certificate, without waking the site", async () => {
+  writeCertificate(host.pathOf('/srv/site.pem'), 80 * dayMs);
+  host.write('/srv/site.key', readFileSync(tlsFixture('one.key.pem'), 'utf8'));
+  await store.run('limpet service install --tls-cert /srv/site.pem --tls-key /srv/site.key');
+  await host.until('limpet status --service store | grep "is asleep"');
+  writeCertificate(host.pathOf('/srv/site.pem'), 10 * dayMs);
+  const report = (outcome: string) =>
+    host.run(`limpet notify --service store --backup=${outcome}\n! systemctl is-active store`);
+  for (const outcome of ['failed', 'incomplete']) await report(outcome);
+  await receive('backup-failed', 'certificate-expiring');
+  await report('complete');
+  await receive('backup-failed-resolved');
+}, 300_000);
 
 test('--drop turns the notifications off, and deletes the copy of the secrets', async () => {
   await store.run('limpet service install --drop notify --drop sleep-after');

@@ -64,7 +64,7 @@ test(
 
     const broken = join(first.folder, 'broken.cjs');
     writeFileSync(broken, "throw new Error('secret of the app');");
-    expect((await runLimpet(['deploy', broken], { folder: first.folder })).code).toBe(1);
+    expect((await runLimpet(['deploy', broken], { folder: first.folder })).stderr).toContain('was rolled back');
     expect(await inbox.receive('rolled-back')).toContain('the deploy of v2 was rolled back');
     await first.settled();
 
@@ -108,7 +108,12 @@ test('a new supervisor tells of the processes that have died while there was non
 
 test('a slow command outlives a killed supervisor and a stop, and sends its message once', async () => {
   const inbox = new Inbox(`touch "$INBOX.began"; until [ -e "$INBOX.go" ]; do sleep 0.1; done; ${Inbox.command}`);
-  const options = { app: 'exec node "$APP"', nodes: 1, flags: [...inbox.flags, '--as-is'], env: { APP: app } };
+  const options = {
+    app: 'exec node "$APP"',
+    nodes: 'default' as const,
+    flags: [...inbox.flags, '--as-is'],
+    env: { APP: app },
+  };
   const first = await startCluster(options);
   await first.kill('n1');
   await waitUntil(() => existsSync(`${inbox.file}.began`));
@@ -172,7 +177,7 @@ test('a reload adds and removes the command, and a broken configuration or a tak
   await other.receive('start-failed');
 });
 
-test('a full disk neither keeps a message back nor lifts the hourly limit of the next supervisor', async () => {
+test('a full disk neither keeps a message back nor lifts the limit for the next starts', async () => {
   const inbox = new Inbox();
   const folder = temporaryFolder();
   const disk = join(folder, '.limpet');
@@ -182,22 +187,21 @@ test('a full disk neither keeps a message back nor lifts the hourly limit of the
     nodes: 2,
     folder,
     flags: inbox.flags,
-    through: onSmallDisk(disk, '{ "$@"; "$@"; }'),
+    through: onSmallDisk(disk, '{ for start in 1 2 3 4; do "$@"; done; echo ended; sleep 1000; }'),
   });
   const runDir = `/proc/${outer.supervisor.pid}/root${disk}`;
-  const { supervisor, nodes } = JSON.parse(JSON.stringify(await outer.status()));
+  const { supervisor } = JSON.parse(JSON.stringify(await outer.status()));
   fill(join(runDir, 'filler'));
   await outer.kill('n1');
   await inbox.receive('worker-died');
   await outer.settled();
-  await inbox.events({ runDir });
-  process.kill(supervisor.pid, 'SIGKILL');
-  await waitUntil(() => outer.events.filter(({ event }) => event === 'ready').length === 2, {
-    what: 'the second start',
-  });
-  process.kill(nodes[1].pid, 'SIGKILL');
+  await outer.kill('n2');
   await waitUntil(() => ledgerOf({ runDir }).topics[0]?.count === 1, { what: 'the count' });
-  expect(await inbox.events({ runDir })).toEqual(['worker-died']);
+  // No supervisor can start on that disk.
+  process.kill(supervisor.pid, 'SIGKILL');
+  await waitUntil(() => outer.output().includes('\nended\n'), { what: 'three more starts' });
+  expect(await inbox.receive('start-failed')).toContain('Its earlier processes still serve visitors');
+  expect(await inbox.events({ runDir })).toEqual(['worker-died', 'start-failed']);
 });
 
 describe.concurrent('what takes minutes', { timeout: minutesMs }, () => {

@@ -19,8 +19,8 @@ export interface Notification {
   readonly subject: string;
   /** The lines below the subject. */
   readonly lines: readonly string[];
-  /** The runs of the command that have failed for it. */
-  attempts: number;
+  /** The runs of the command that have begun for it. */
+  readonly attempts: number;
 }
 
 /** All incidents of one event, and of one job. */

@@ -185,7 +185,9 @@ export class Notifier {
           queueDue(ledger, nowMs);
           return ledger.outbox.length > 0;
         });
-        if (hasMessages && !this.#isSending) void this.#send();
+        // Without the file, each start of a series would send the same message.
+        const isLimited = this.#file.isSaved || this.#cluster !== null;
+        if (hasMessages && isLimited && !this.#isSending) void this.#send();
       })
       .catch((error: unknown) => this.#warn(`a notification cannot be recorded: ${messageOf(error)}`));
     return this.#updates;

@@ -39,14 +39,14 @@ export function readNotifyCommand(runDir: string): NotifyCommand | null {
   return typeof saved?.line === 'string' && Array.isArray(saved.envFiles) ? { ...saved, runDir } : null;
 }
 
-/** Returns false if the files cannot be written. */
+/** Returns whether another process can find the command, as it may from an earlier start if the disk is full. */
 export function saveNotifyCommand(command: NotifyCommand): boolean {
   const { json, script } = filesOfCommand(command.runDir);
   const text = JSON.stringify(command);
   try {
     if (JSON.stringify(readJson(json)) !== text) replaceFile(json, text, false);
   } catch {
-    return false;
+    return readNotifyCommand(command.runDir)?.line === command.line;
   }
   if (command.service !== null) attempt(() => replaceFile(script, formatScript(command), false), undefined);
   return true;

@@ -21,17 +21,17 @@ export async function sendOutbox(
   }
 }
 
-/** A message leaves the outbox only after its run, so a reboot does not lose it. */
+/** A message leaves the outbox only after its run, so a reboot does not lose it. The run counts from its start, so kills cannot repeat it for ever. */
 async function sendFirst(file: LedgerFile, command: NotifyCommand, inherited: NodeJS.ProcessEnv): Promise<void> {
   const [message] = file.read().outbox;
   if (message === undefined) return;
-  await sleep(pausesMs[message.attempts] ?? 0);
+  const pauseMs = pausesMs[message.attempts];
+  if (pauseMs === undefined) return void (await file.update(({ outbox }) => outbox.shift()));
+  await sleep(pauseMs);
+  await file.update(({ outbox }) => outbox.splice(0, 1, { ...message, attempts: message.attempts + 1 }));
   const how = await runNotifyCommand(command, inherited, message);
   await file.update((ledger) => {
     ledger.failure = how === null ? undefined : { atMs: Date.now(), how };
-    const [first] = ledger.outbox;
-    if (first === undefined) return;
-    first.attempts += 1;
-    if (how === null || !(first.attempts < pausesMs.length)) ledger.outbox.shift();
+    if (how === null) ledger.outbox.shift();
   });
 }

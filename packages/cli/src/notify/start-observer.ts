@@ -38,7 +38,10 @@ export class StartObserver {
       wanted.settings.runDir,
     );
     if (this.#wanted === null)
-      this.#files = [notifications, ...['json', 'sh', 'used'].map((end) => `${notifyCommand}.${end}`)];
+      this.#files = [
+        ...['', '.spare1', '.spare2'].map((end) => notifications + end),
+        ...['json', 'sh', 'used'].map((end) => `${notifyCommand}.${end}`),
+      ];
     this.#wanted = { ...wanted, settings: { ...wanted.settings, runDir: (this.#wanted ?? wanted).settings.runDir } };
     this.#warn = warn;
   }
