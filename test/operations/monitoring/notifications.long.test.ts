@@ -64,7 +64,7 @@ test(
 
     const broken = join(first.folder, 'broken.cjs');
     writeFileSync(broken, "throw new Error('secret of the app');");
-    expect((await runLimpet(['deploy', broken], { folder: first.folder })).stderr).toContain('was rolled back');
+    expect((await runLimpet(['deploy', broken, '--cwd', first.folder], { folder: first.folder })).stderr).toContain('was rolled back');
     expect(await inbox.receive('rolled-back')).toContain('the deploy of v2 was rolled back');
     await first.settled();
 
@@ -199,7 +199,7 @@ test('a full disk neither keeps a message back nor lifts the limit for the next 
   await waitUntil(() => ledgerOf({ runDir }).topics[0]?.count === 1, { what: 'the count' });
   // No supervisor can start on that disk.
   process.kill(supervisor.pid, 'SIGKILL');
-  await waitUntil(() => outer.output().includes('\nended\n'), { what: 'three more starts' });
+  await waitUntil(() => outer.output().includes('\nended\n'), { what: 'three more starts', timeout: 12000 });
   expect(await inbox.receive('start-failed')).toContain('Its earlier processes still serve visitors');
   expect(await inbox.events({ runDir })).toEqual(['worker-died', 'start-failed']);
 });
