@@ -41,7 +41,7 @@ async function awaitRetries(): Promise<void> {
 
 beforeAll(async () => {
   await host.boot();
-  await host.run('apt-get install -y git');
+  await host.run('apt-get install -y git restic');
   await store.create();
   host.write('/etc/store.env', 'OF_ROOT=hidden\n');
   host.write('/etc/systemd/system/store.service.d/own.conf', '[Service]\nEnvironmentFile=/etc/store.env\n');
@@ -121,14 +121,16 @@ test('sleeping and waking send nothing, and a failed wake is told', async () => 
 test("a backup tells of its failure, and of a sleeping site's certificate, without waking the site", async () => {
   writeCertificate(host.pathOf('/srv/site.pem'), 80 * dayMs);
   host.write('/srv/site.key', readFileSync(tlsFixture('one.key.pem'), 'utf8'));
-  await store.run('limpet service install --tls-cert /srv/site.pem --tls-key /srv/site.key');
+  await store.run(
+    `limpet service install --tls-cert /srv/site.pem --tls-key /srv/site.key --before-backup 'test ! -e /srv/no-dump'`,
+  );
+  await host.run('limpet backup setup /srv/snapshots');
   await host.until('limpet status --service store | grep "is asleep"');
   writeCertificate(host.pathOf('/srv/site.pem'), 10 * dayMs);
-  const report = (outcome: string) =>
-    host.run(`limpet notify --service store --backup=${outcome}\n! systemctl is-active store`);
-  for (const outcome of ['failed', 'incomplete']) await report(outcome);
+  await host.run('touch /srv/no-dump\n! limpet backup\n! limpet backup\n! systemctl is-active store');
   await receive('backup-failed', 'certificate-expiring');
-  await report('complete');
+  expect(await host.run('limpet status --service store')).toContain('problem: The last backup is incomplete');
+  await host.run('rm /srv/no-dump\nlimpet backup');
   await receive('backup-failed-resolved');
 }, 300_000);
 

@@ -47,8 +47,19 @@ test(
     const first = await startCluster(options);
 
     touch(first, 'slow');
-    for (const words of ['restart nightly', 'kill nightly', 'kill queue', 'restart queue'])
+    for (const words of [
+      'restart nightly',
+      'kill nightly',
+      'kill queue',
+      'restart queue',
+      'pause n1',
+      'resume n1',
+      'kill n2 --signal TERM',
+      'drain n1',
+      'undrain n1',
+    ])
       await operate(first, ...words.split(' '));
+    await first.settled();
     expect(await problemsOf(first)).toEqual(['The job nightly was aborted']);
     expect(ledgerOf(first).topics).toEqual([]);
     remove(first, 'slow');
@@ -64,7 +75,9 @@ test(
 
     const broken = join(first.folder, 'broken.cjs');
     writeFileSync(broken, "throw new Error('secret of the app');");
-    expect((await runLimpet(['deploy', broken, '--cwd', first.folder], { folder: first.folder })).stderr).toContain('was rolled back');
+    expect((await runLimpet(['deploy', broken, '--cwd', first.folder], { folder: first.folder })).stderr).toContain(
+      'was rolled back',
+    );
     expect(await inbox.receive('rolled-back')).toContain('the deploy of v2 was rolled back');
     await first.settled();
 
@@ -197,9 +210,9 @@ test('a full disk neither keeps a message back nor lifts the limit for the next 
   await outer.settled();
   await outer.kill('n2');
   await waitUntil(() => ledgerOf({ runDir }).topics[0]?.count === 1, { what: 'the count' });
-  // No supervisor can start on that disk.
+  writeFileSync(join(folder, 'limpet.config.json'), '{ broken');
   process.kill(supervisor.pid, 'SIGKILL');
-  await waitUntil(() => outer.output().includes('\nended\n'), { what: 'three more starts', timeout: 12000 });
+  await waitUntil(() => outer.output().includes('\nended\n'), { what: 'three more starts' });
   expect(await inbox.receive('start-failed')).toContain('Its earlier processes still serve visitors');
   expect(await inbox.events({ runDir })).toEqual(['worker-died', 'start-failed']);
 });

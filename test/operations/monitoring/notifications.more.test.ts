@@ -1,8 +1,9 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { startCluster } from '../../support/cluster.ts';
+import { startCluster, temporaryFolder } from '../../support/cluster.ts';
+import { runLimpet } from '../../support/command.ts';
 import { Inbox, ledgerOf } from '../../support/inbox.ts';
 import { operate } from '../../support/operate.ts';
 import { startAgain } from '../../support/reattachment.ts';
@@ -49,4 +50,29 @@ test('the owner hears once of a crash and of a service that cannot start, and no
   writeFileSync(join(cluster.folder, 'errors'), '');
   await Promise.all(Array.from({ length: 20 }, () => fetch(cluster.url)));
   await waitUntil(async () => (await operate(cluster, 'status')).includes('\nproblem: Most requests are failing\n'));
+});
+
+test('the notifications that format 15 has stored are sent, counted and ended, with its copy of the command', async () => {
+  const inbox = new Inbox();
+  const folder = temporaryFolder();
+  const runDir = join(folder, '.limpet');
+  mkdirSync(runDir, { mode: 0o700 });
+  for (const name of ['notifications.json', 'notify-command.json']) {
+    const stored = readFileSync(
+      new URL(`../../fixtures/stored-f349b88f/notifications/${name}`, import.meta.url),
+      'utf8',
+    );
+    // The messages were sent more than an hour ago, whatever this machine's clock says.
+    writeFileSync(
+      join(runDir, name),
+      stored.replace('/srv/shop/inbox', inbox.file).replace(/(?<="sentAtMs":)\d+/g, '1'),
+    );
+  }
+  writeFileSync(join(folder, 'limpet.config.json'), '{ broken');
+  expect((await runLimpet(['start'], { folder })).code).toBe(2);
+  expect(await inbox.events({ runDir })).toEqual(['start-failed', 'worker-died']);
+  expect(await inbox.receive('worker-died')).toContain('once more');
+  rmSync(join(folder, 'limpet.config.json'));
+  await startCluster({ app, nodes: 1, folder, flags: inbox.flags });
+  for (const event of ['start-failed-resolved', 'job-failed-resolved']) await inbox.receive(event);
 });
