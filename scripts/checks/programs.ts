@@ -18,6 +18,7 @@ const programs = {
   promtool: ['prometheus'],
   'redis-server': ['redis-server'],
   tmux: ['tmux'],
+  jq: ['jq'],
   tomcat: ['tomcat10-common', '/usr/share/tomcat10/bin/bootstrap.jar'],
 } satisfies Record<string, [debianPackage: string, file?: string]>;
 

@@ -20,7 +20,7 @@ const minutesMs = 240_000;
 const touch = ({ folder }: Pick<SpawnedCluster, 'folder'>, name: string): void => writeFileSync(join(folder, name), '');
 const remove = ({ folder }: SpawnedCluster, name: string): void => rmSync(join(folder, name));
 const statusOf = async (cluster: SpawnedCluster) => JSON.parse(await operate(cluster, 'status', '--json'));
-const problemsOf = async (cluster: SpawnedCluster) =>
+const problemsOf = async (cluster: SpawnedCluster): Promise<readonly string[]> =>
   (await operate(cluster, 'status')).match(/(?<=^problem: ).*/gm) ?? [];
 
 /** Mounts a file system of 4 MB that only the cluster sees. The cluster is not root there, and so needs no other user. */
@@ -54,7 +54,7 @@ test(
       'restart queue',
       'pause n1',
       'resume n1',
-      'kill n2 --signal TERM',
+      'kill n2 --signal ABRT',
       'drain n1',
       'undrain n1',
     ])

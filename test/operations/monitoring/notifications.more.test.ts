@@ -52,7 +52,7 @@ test('the owner hears once of a crash and of a service that cannot start, and no
   await waitUntil(async () => (await operate(cluster, 'status')).includes('\nproblem: Most requests are failing\n'));
 });
 
-test('the notifications that format 15 has stored are sent, counted and ended, with its copy of the command', async () => {
+test('stored notifications are sent, counted and ended, with the stored copy of the command', async () => {
   const inbox = new Inbox();
   const folder = temporaryFolder();
   const runDir = join(folder, '.limpet');
