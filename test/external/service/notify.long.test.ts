@@ -60,14 +60,14 @@ test('the command is added to an installed service, and its test works while the
 });
 
 test('a day of pushes, rollbacks, restarts, reloads, scaling, kills, an upgrade, stops and a reboot sends nothing', async () => {
+  const operate = (...words: readonly string[]) => store.run(words.map((one) => `limpet ${one}`).join('\n'));
+  await operate('kill n1', 'kill queue', 'restart queue', 'pause n1', 'resume n1', 'drain n2', 'undrain n2');
   for (const change of ['echo >one.txt', 'echo >two.txt'])
     expect(await store.push(change)).not.toContain('git has exited');
-  const words = [
-    ...['rollback --previous', 'restart', 'reload', 'scale 3', 'kill n1', 'kill queue', 'restart queue'],
-    ...['drain n2', 'undrain n2', 'maintenance on', 'maintenance off', 'upgrade'],
-  ];
-  await store.run(words.map((one) => `limpet ${one}`).join('\n'));
-  await store.run('limpet deploy /var/lib/store/current/app.mjs --keep-old 1h --over 0s\nlimpet rollback');
+  await operate('rollback --previous', 'restart', 'reload', 'scale 3', 'maintenance on', 'maintenance off', 'upgrade');
+  await store.run(
+    'limpet deploy /var/lib/store/current/app.mjs --cwd /var/lib/store/current --keep-old 1h --over 0s\nlimpet rollback',
+  );
   await store.run('limpet scale 1\nlimpet restart');
   expect(await store.push('echo >three.txt')).not.toContain('git has exited');
   await host.run('systemctl restart store\nsystemctl reload store\nlimpet stop --service store\nsystemctl start store');
@@ -122,7 +122,7 @@ test("a backup tells of its failure, and of a sleeping site's certificate, witho
   writeCertificate(host.pathOf('/srv/site.pem'), 80 * dayMs);
   host.write('/srv/site.key', readFileSync(tlsFixture('one.key.pem'), 'utf8'));
   await store.run(
-    `limpet service install --tls-cert /srv/site.pem --tls-key /srv/site.key --before-backup 'test ! -e /srv/no-dump'`,
+    `limpet service install --tls-cert /srv/site.pem --tls-key /srv/site.key --before-backup 'test ! -e /srv/no-dump && date >$DUMP_DIR/dump'`,
   );
   await host.run('limpet backup setup /srv/snapshots');
   await host.until('limpet status --service store | grep "is asleep"');
