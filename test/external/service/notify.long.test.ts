@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { dayMs, tlsFixture, writeCertificate } from '../../support/dated-certificate.ts';
+import { dayMs, tlsFixture, writeCertificate } from '../../support/monitoring/dated-certificate.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { appAt } from './app.ts';
 import { TestHost } from './host.ts';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
-import { dayMs, tlsFixture, writeCertificate } from '../../support/dated-certificate.ts';
+import { dayMs, tlsFixture, writeCertificate } from '../../support/monitoring/dated-certificate.ts';
 import { OpenApiCoverage } from '../../support/openapi.ts';
 import { eventOf, killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { fetchAdmin } from '../../support/status.ts';

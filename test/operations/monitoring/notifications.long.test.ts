@@ -8,13 +8,13 @@ import { startRedis } from '../../../packages/session/testing/server.ts';
 import { Client } from '../../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runCommand, runLimpet } from '../../support/command.ts';
-import { dayMs, tlsFixture, writeCertificate } from '../../support/dated-certificate.ts';
-import { Inbox, ledgerOf } from '../../support/inbox.ts';
+import { dayMs, tlsFixture, writeCertificate } from '../../support/monitoring/dated-certificate.ts';
+import { Inbox, ledgerOf } from '../../support/monitoring/inbox.ts';
 import { operate } from '../../support/operate.ts';
 import { killSupervisor, startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../../apps/faulty.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../../apps/cases/faulty.cjs', import.meta.url));
 const minutesMs = 240_000;
 
 const touch = ({ folder }: Pick<SpawnedCluster, 'folder'>, name: string): void => writeFileSync(join(folder, name), '');

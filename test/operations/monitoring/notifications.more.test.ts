@@ -4,12 +4,12 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { runLimpet } from '../../support/command.ts';
-import { Inbox, ledgerOf } from '../../support/inbox.ts';
+import { Inbox, ledgerOf } from '../../support/monitoring/inbox.ts';
 import { operate } from '../../support/operate.ts';
 import { startAgain } from '../../support/reattachment.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../../apps/faulty.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../../apps/cases/faulty.cjs', import.meta.url));
 
 test('the owner hears once of a crash and of a service that cannot start, and nothing of what was done on purpose', async () => {
   const inbox = new Inbox(`echo sending; ${Inbox.command}`);

@@ -1,15 +1,15 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readJson, replaceReservedFile, runDirectoryAt, tryLock } from '@limpet/supervisor';
-import type { Ledger } from './ledger.ts';
+import type { NotifyLedger } from './ledger.ts';
 
 const reservedBytes = 32 * 1024;
 /** Another process holds the lock only while it writes the file, so one that holds it longer is suspended. */
 const lockWaitMs = 2_000;
 
 /** A damaged file counts as empty: a repeated message does less harm than none. */
-export function readLedger(runDir: string): Ledger {
-  const { topics, outbox, ...rest } = Object(readJson(runDirectoryAt(runDir).notifications)) as Partial<Ledger>;
+export function readLedger(runDir: string): NotifyLedger {
+  const { topics, outbox, ...rest } = Object(readJson(runDirectoryAt(runDir).notifications)) as Partial<NotifyLedger>;
   return {
     ...rest,
     topics: Array.isArray(topics) ? topics.filter((one) => typeof one?.incident?.event === 'string') : [],
@@ -21,7 +21,7 @@ export function readLedger(runDir: string): Ledger {
 export class LedgerFile {
   readonly runDir: string;
   /** The ledger while not even the reserved room can take it. */
-  #unsaved: Ledger | null = null;
+  #unsaved: NotifyLedger | null = null;
 
   constructor(runDir: string) {
     this.runDir = runDir;
@@ -31,12 +31,12 @@ export class LedgerFile {
     return this.#unsaved === null;
   }
 
-  read(): Ledger {
+  read(): NotifyLedger {
     return this.#unsaved === null ? readLedger(this.runDir) : structuredClone(this.#unsaved);
   }
 
   /** The first call reserves the room for a full disk. */
-  async update<Result>(change: (ledger: Ledger) => Result): Promise<Result> {
+  async update<Result>(change: (ledger: NotifyLedger) => Result): Promise<Result> {
     const run = runDirectoryAt(this.runDir);
     const endMs = performance.now() + lockWaitMs;
     let lock = await tryLock(run, 'ledger');

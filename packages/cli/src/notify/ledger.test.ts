@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import {
   hourMs,
   type Incident,
-  type Ledger,
+  type NotifyLedger,
   queueDue,
   recordFailedStart,
   recordIncident,
@@ -14,8 +14,8 @@ const outage: Incident = { ...death, event: 'down', what: 'it is down', resolved
 const zeroMs = Date.UTC(2027, 0, 1);
 
 /** Calls `act` once a minute. The ledger goes through JSON each time, as it does at a restart. */
-function play(minutes: number, act: (ledger: Ledger, minute: number, nowMs: number) => void) {
-  let ledger: Ledger = { topics: [], outbox: [] };
+function play(minutes: number, act: (ledger: NotifyLedger, minute: number, nowMs: number) => void) {
+  let ledger: NotifyLedger = { topics: [], outbox: [] };
   const sent: { minute: number; event: string; text: string }[] = [];
   for (let minute = 0; minute < minutes; minute++) {
     const nowMs = zeroMs + minute * 60_000;
@@ -27,7 +27,7 @@ function play(minutes: number, act: (ledger: Ledger, minute: number, nowMs: numb
   return { sent, times: sent.map(({ minute, event }) => `${minute} ${event}`), ledger };
 }
 
-const lasting = (isDown: (minute: number) => boolean) => (ledger: Ledger, minute: number, nowMs: number) =>
+const lasting = (isDown: (minute: number) => boolean) => (ledger: NotifyLedger, minute: number, nowMs: number) =>
   isDown(minute) ? recordIncident(ledger, outage, nowMs) : resolveIncidents(ledger, () => true);
 
 describe('the hourly limit', () => {
@@ -81,7 +81,7 @@ describe('the hourly limit', () => {
   });
 
   test('a clock that is set back by a year holds messages up for an hour at most', () => {
-    const ledger: Ledger = { topics: [], outbox: [] };
+    const ledger: NotifyLedger = { topics: [], outbox: [] };
     for (const nowMs of [zeroMs + 365 * 24 * hourMs, zeroMs, zeroMs + hourMs]) {
       recordIncident(ledger, death, nowMs);
       queueDue(ledger, nowMs);
@@ -91,7 +91,7 @@ describe('the hourly limit', () => {
 });
 
 test('failed starts count when they have followed each other for half a minute', () => {
-  const ledger: Ledger = { topics: [], outbox: [] };
+  const ledger: NotifyLedger = { topics: [], outbox: [] };
   const fail = (second: number): boolean => recordFailedStart(ledger, 1_000 * second, 1_000 * (second + 5));
   expect([0, 10, 500, 510, 520, 530].map(fail)).toEqual([false, false, false, false, false, true]);
 });

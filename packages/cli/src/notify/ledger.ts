@@ -40,7 +40,7 @@ interface Topic {
 }
 
 /** The content of `notifications.json`. Later releases read it, so fields are only added. */
-export interface Ledger {
+export interface NotifyLedger {
   topics: Topic[];
   /** The oldest first. */
   outbox: Notification[];
@@ -57,7 +57,7 @@ const startGraceMs = 30_000;
 /** A start that begins so long after a failed one is no retry of it. */
 const retryMsMax = 60_000;
 
-function topicOf(ledger: Ledger, incident: Incident): Topic {
+function topicOf(ledger: NotifyLedger, incident: Incident): Topic {
   const known = ledger.topics.find((one) => one.incident.event === incident.event && one.incident.job === incident.job);
   if (known !== undefined) return known;
   const topic = { incident, count: 0, sentAtMs: 0, isOpen: false, isToldOpen: false, isRepeated: false };
@@ -66,7 +66,7 @@ function topicOf(ledger: Ledger, incident: Incident): Topic {
 }
 
 /** A problem that lasts counts once, however often it is recorded. */
-export function recordIncident(ledger: Ledger, incident: Incident, nowMs: number): void {
+export function recordIncident(ledger: NotifyLedger, incident: Incident, nowMs: number): void {
   const topic = topicOf(ledger, incident);
   if (topic.isOpen) return;
   const isRepeated = topic.count > 0 || nowMs - topic.sentAtMs < hourMs;
@@ -74,17 +74,17 @@ export function recordIncident(ledger: Ledger, incident: Incident, nowMs: number
 }
 
 /** For a problem of which the owner has heard in another way. */
-export function recordTold(ledger: Ledger, incident: Incident, nowMs: number): void {
+export function recordTold(ledger: NotifyLedger, incident: Incident, nowMs: number): void {
   const told = { incident, count: 0, sentAtMs: nowMs, isOpen: true, isToldOpen: true, isRepeated: false };
   Object.assign(topicOf(ledger, incident), told);
 }
 
-export function resolveIncidents(ledger: Ledger, hasEnded: (incident: Incident) => boolean): void {
+export function resolveIncidents(ledger: NotifyLedger, hasEnded: (incident: Incident) => boolean): void {
   for (const topic of ledger.topics) if (topic.isOpen && hasEnded(topic.incident)) topic.isOpen = false;
 }
 
 /** Returns whether the starts have failed for long enough to tell the owner. */
-export function recordFailedStart(ledger: Ledger, beganMs: number, nowMs: number): boolean {
+export function recordFailedStart(ledger: NotifyLedger, beganMs: number, nowMs: number): boolean {
   const { failedStarts: before } = ledger;
   const isRetry = before !== undefined && before.firstMs <= nowMs && beganMs - before.lastMs < retryMsMax;
   ledger.failedStarts = { firstMs: isRetry ? before.firstMs : beganMs, lastMs: nowMs };
@@ -92,7 +92,7 @@ export function recordFailedStart(ledger: Ledger, beganMs: number, nowMs: number
 }
 
 /** Puts the messages that are due into the outbox. */
-export function queueDue(ledger: Ledger, nowMs: number): void {
+export function queueDue(ledger: NotifyLedger, nowMs: number): void {
   for (const topic of ledger.topics) {
     // A clock that was set back must not hold messages up for longer.
     topic.sentAtMs = Math.min(topic.sentAtMs, nowMs);

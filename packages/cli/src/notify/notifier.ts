@@ -23,7 +23,7 @@ import {
 } from './incidents.ts';
 import {
   type Incident,
-  type Ledger,
+  type NotifyLedger,
   queueDue,
   recordFailedStart,
   recordIncident,
@@ -130,7 +130,7 @@ export class Notifier {
   }
 
   /** The unit's script may have told the owner while Limpet could not run. */
-  #noteScript(ledger: Ledger, nowMs: number): void {
+  #noteScript(ledger: NotifyLedger, nowMs: number): void {
     const { usedScript } = filesOfCommand(this.#command.runDir);
     if (!existsSync(usedScript)) return;
     recordTold(ledger, describeFailedStart(this.#command, false, false), nowMs);
@@ -176,7 +176,7 @@ export class Notifier {
     return isAutomatic ? [...news, describeRollback(this.#command, lastRecall.version)] : news;
   }
 
-  #update(change: (ledger: Ledger, nowMs: number) => void): Promise<void> {
+  #update(change: (ledger: NotifyLedger, nowMs: number) => void): Promise<void> {
     this.#updates = this.#updates
       .then(async () => {
         const hasMessages = await this.#file.update((ledger) => {

@@ -185,7 +185,8 @@ function findUpstreamProblems({ pools }: ProblemFacts): readonly CurrentProblem[
 export function findCertificateProblem(expiries: readonly number[], nowMs: number): readonly CurrentProblem[] {
   if (expiries.length === 0) return [];
   const firstMs = Math.min(...expiries);
-  const day = new Date(firstMs).toISOString().slice(0, 10);
+  // Swedes write 2027-01-31.
+  const day = new Intl.DateTimeFormat('sv', { timeZone: 'UTC' }).format(firstMs);
   return [problem('certificate-expiring', `A certificate ${firstMs > nowMs ? 'expires' : 'expired'} on ${day}`)];
 }
 

@@ -1,7 +1,7 @@
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type SpawnedCluster, temporaryFolder } from './cluster.ts';
-import { waitUntil } from './wait-until.ts';
+import { type SpawnedCluster, temporaryFolder } from '../cluster.ts';
+import { waitUntil } from '../wait-until.ts';
 
 /** Takes notifications in a file. The command finds that file only through a variable, as it would a secret. */
 export class Inbox {
