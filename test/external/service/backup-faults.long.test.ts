@@ -400,6 +400,20 @@ test("a restore makes a missing login with its keys, and never replaces a login'
   ).toBe('old-key\nann ann ann\nblog');
 });
 
+test('a snapshot of the first release with backups comes back whole', async () => {
+  const stored = join(repositoryRoot, 'test/fixtures/stored-backups/repository');
+  cpSync(stored, host.pathOf('/srv/stored'), { recursive: true });
+  const restore = 'RESTIC_PASSWORD=fixture limpet restore books --from /srv/stored';
+  const [, id] = /--at (\w+) +complete/.exec(await host.refusal(restore)) ?? [];
+  expect(await host.run(`${restore} --at ${id}`)).toMatch(/restored-dumps\/books\.sql.*undrain report/s);
+  await host.run('limpet service install --service books');
+  expect(await host.run('curl -fsS 127.0.0.1:8200')).toBe('pushed private setting emma');
+  const read = 'cat restored-dumps/books.sql current/uploads/cover .ssh/authorized_keys';
+  expect(await host.run(`cd /var/lib/books\n${read}\nrunuser -u books -- git -C repo.git log --format=%s`)).toBe(
+    'dump\ncover\nssh-ed25519 AAAA ann\nPush the app',
+  );
+});
+
 test('the status warns after two days, also for a stopped service', async () => {
   const record = { outcome: 'complete', completeAtMs: Date.now() - 49 * 3_600_000 };
   host.write('/var/lib/limpet-backup/last/shop.json', JSON.stringify(record));
