@@ -50,7 +50,7 @@ export async function openRepository(call: Invocation) {
     variables.RESTIC_PASSWORD = typed;
   }
   return {
-    restic: new Restic({ repository, variables }),
+    restic: new Restic({ repository, variables }, call.screen.err),
     serverId: given.repository === undefined ? own?.serverId : undefined,
   };
 }

@@ -88,7 +88,7 @@ async function storeAll(
   try {
     const settings = requireBackupSettings();
     assertRestic();
-    const restic = new Restic(settings, { serverId: settings.serverId, signal });
+    const restic = new Restic(settings, say, { serverId: settings.serverId, signal });
     const run = { settings, restic, snapshots: await listSnapshots(restic), say, signal };
     if (services.length === 0) say('this server has no service to back up yet');
     for (const service of services) {

@@ -46,10 +46,13 @@ test('quotes no secret in an error', () => {
   expect(() => readBackupSettings(writeFile('{"variables": {"RESTIC_PASSWORD": secret'))).toThrow(
     /^(?!.*secret).*is damaged/,
   );
-  const restic = new Restic({
-    repository: 'rest:https://ann:in-url@vault.example/',
-    variables: { B2_ACCOUNT_KEY: 'b2-key' },
-  });
+  const restic = new Restic(
+    {
+      repository: 'rest:https://ann:in-url@vault.example/',
+      variables: { B2_ACCOUNT_KEY: 'b2-key' },
+    },
+    () => {},
+  );
   const { message } = restic.errorOf({
     code: 1,
     stdout: '',
@@ -57,6 +60,18 @@ test('quotes no secret in an error', () => {
   });
   expect(message).toContain('https://ann:***@vault.example/ refuses ***');
   expect(message).not.toContain('in-url');
+});
+
+test('shows the text of an error that restic has wrapped in JSON', () => {
+  const restic = new Restic({ repository: '/nowhere', variables: { RESTIC_PASSWORD: 'x' } }, () => {});
+  const stderr = JSON.stringify({
+    message_type: 'exit_error',
+    code: 10,
+    message: 'Fatal: it does not exist\n/nowhere',
+  });
+  expect(restic.errorOf({ code: 10, stdout: '', stderr }).message).toMatch(
+    /says:\nFatal: it does not exist\n\/nowhere$/,
+  );
 });
 
 test('counts a file that restic could not read as missing, unless the app has deleted it', () => {

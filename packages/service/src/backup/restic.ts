@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatCommand } from '@limpet/cli-base/line/shell-line';
+import { attempt } from '@limpet/core';
 import { accountOf, serviceError, systemPath, tryProgram } from '../machine/machine.ts';
 import { backupName } from '../records/last-backup.ts';
 
@@ -36,6 +37,15 @@ const stallMinutes = 30;
 const lockWaitMs = 35 * 60_000;
 const lockPollMs = 10_000;
 const errorLinesMax = 6;
+const retryPattern = /returned error, retrying after \S+: (.*)/;
+/** A shorter one would only garble the text. */
+const secretCharsMin = 4;
+
+/** With `--json`, a later restic wraps its last words. */
+const unwrapErrors = (stderr: string): string =>
+  stderr.replace(/^\{"message_type":"exit_error".*$/gm, (line) =>
+    attempt(() => String(JSON.parse(line).message), line),
+  );
 
 export const hasWrongPassword = ({ stderr }: ResticResult): boolean => stderr.includes('wrong password or no key');
 
@@ -53,10 +63,12 @@ export const nameOfRepository = (repository: string): string => repository.repla
 export class Restic {
   readonly name: string;
   readonly #access: RepositoryAccess;
+  readonly #say: (line: string) => void;
   readonly #writer: Writer | undefined;
 
   /** Without `writer`, it takes no lock, and ssh may ask questions. */
-  constructor(access: RepositoryAccess, writer?: Writer) {
+  constructor(access: RepositoryAccess, say: (line: string) => void, writer?: Writer) {
+    this.#say = say;
     [this.name, this.#access, this.#writer] = [nameOfRepository(access.repository), access, writer];
   }
 
@@ -95,6 +107,10 @@ export class Restic {
       progress = now;
     });
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      // restic retries for up to 15 minutes, even with wrong credentials.
+      const cause = retryPattern.test(output.stderr) ? undefined : retryPattern.exec(text)?.[1];
+      if (cause !== undefined)
+        this.#say(`restic tries ${this.name} again after an error: ${this.#withoutSecrets(cause)}`);
       output.stderr += text;
     });
     writer?.signal?.addEventListener('abort', interrupt);
@@ -134,14 +150,12 @@ export class Restic {
 
   /** The LIMPET_SERVICE error for a run that has failed. It has no secret. */
   errorOf(result: ResticResult): Error {
-    const { code, stderr } = result;
+    const [code, stderr] = [result.code, unwrapErrors(result.stderr)];
     if (hasWrongPassword(result))
       return serviceError(`the password does not open ${this.name}: set RESTIC_PASSWORD to that repository's password`);
     // restic may add a stack, and reports each attempt. The attempts matter only if it has not come to an end.
     const all = stderr.split(/\r?\n/).filter((line) => !/^\s|^$|^[\w./-]+\.[\w.()*]+$/.test(line));
-    const lines = new Set(
-      all.filter((line) => !(line.includes('error, retrying after') && /^Fatal: (?!restic)/m.test(stderr))),
-    );
+    const lines = new Set(all.filter((line) => !(retryPattern.test(line) && /^Fatal: (?!restic)/m.test(stderr))));
     const said = this.#withoutSecrets([...lines].slice(-errorLinesMax).join('\n'));
     const cause = code === null ? 'restic was killed' : this.#explain(stderr);
     return serviceError(said === '' ? cause : `${cause}. restic says:\n${said}`);
@@ -163,7 +177,10 @@ export class Restic {
     const { repository, variables } = this.#access;
     const secrets = Object.entries(variables).filter(([name]) => /PASS|SECRET|KEY|TOKEN|SAS|PROXY/i.test(name));
     const inUrl = /\/\/[^/:@]*:([^/]+)@/.exec(repository)?.[1] ?? [];
-    return [...secrets.map(([, value]) => value), inUrl].flat().reduce((sum, one) => sum.replaceAll(one, '***'), text);
+    return [...secrets.map(([, value]) => value), inUrl]
+      .flat()
+      .filter(({ length }) => length >= secretCharsMin)
+      .reduce((sum, one) => sum.replaceAll(one, '***'), text);
   }
 
   get #variables(): NodeJS.ProcessEnv {

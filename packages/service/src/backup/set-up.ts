@@ -68,7 +68,7 @@ function chooseSettings(given: GivenAccess, former: BackupSettings | null): Back
 }
 
 async function openRepository(settings: BackupSettings, former: BackupSettings | null, say: Say): Promise<void> {
-  const restic = new Restic(settings, settings);
+  const restic = new Restic(settings, say, settings);
   const opened = await restic.attempt(['cat', 'config', '--no-lock']);
   if (opened.code === 0) return;
   if (hasWrongPassword(opened)) throw restic.errorOf(opened);
