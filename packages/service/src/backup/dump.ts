@@ -17,7 +17,7 @@ export interface DumpRequest {
   readonly limitMs: number;
 }
 
-export const dumpVariable = 'DUMP_DIR';
+const dumpVariable = 'DUMP_DIR';
 
 const killMs = 10_000;
 const errorCharsMax = 2_000;

@@ -18,7 +18,7 @@ export interface RepositoryAccess {
   readonly variables: Readonly<Record<string, string>>;
 }
 
-export interface ResticResult {
+interface ResticResult {
   /** Null after a signal. */
   readonly code: number | null;
   readonly stdout: string;

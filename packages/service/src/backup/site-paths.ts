@@ -26,7 +26,7 @@ import type { StoredPath } from './manifest.ts';
 
 /* The paths of a service's snapshot. Root reads them, and a restore writes them, so only root's record and root's symlinks choose them. */
 
-export interface SitePaths {
+interface SitePaths {
   readonly paths: readonly StoredPath[];
   /** What the service needs, and the paths lack. */
   readonly problems: readonly string[];

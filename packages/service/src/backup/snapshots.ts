@@ -13,7 +13,7 @@ export interface StoredSnapshot {
   readonly isComplete: boolean;
 }
 
-export const serverTagOf = (serverId: string): string => `limpet-server=${serverId}`;
+const serverTagOf = (serverId: string): string => `limpet-server=${serverId}`;
 export const [completeTag, incompleteTag] = ['limpet-complete', 'limpet-incomplete'];
 
 export const tagsOf = (serverId: string, service: string, isComplete: boolean): readonly string[] => [

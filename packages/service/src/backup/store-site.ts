@@ -53,7 +53,7 @@ export interface BackupRun {
   readonly signal: AbortSignal;
 }
 
-export interface StoredSite {
+interface StoredSite {
   /** restic's words for the amount, such as `1.2 MiB`. */
   readonly added: string | undefined;
   /** What the snapshot lacks. */
@@ -64,7 +64,7 @@ const workFolder = join(backupFolder, 'work');
 const [viewFolder, stagedFolder] = [join(workFolder, 'root/view'), join(workFolder, 'staged')];
 const excludesFile = join(workFolder, 'root/excludes');
 
-export const dumpLimitMs = 60 * 60_000;
+const dumpLimitMs = 60 * 60_000;
 /** A site can stop a process of its user. */
 const stageLimitMs = 5 * dumpLimitMs;
 const unreadFilesMax = 5;

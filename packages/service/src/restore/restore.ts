@@ -22,7 +22,7 @@ import { readManifest, removeTree, unpack, warnOfGaps } from './unpack.ts';
 
 /* `limpet restore`: chooses the snapshots, and restores or unpacks each. */
 
-export interface RestoreRequest extends RestoreContext {
+interface RestoreRequest extends RestoreContext {
   /** Undefined for all services. */
   readonly service: string | undefined;
   readonly server: string | undefined;

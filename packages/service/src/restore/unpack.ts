@@ -28,7 +28,7 @@ export const warnOfGaps = ({ isComplete }: StoredSnapshot, { problems }: Snapsho
 
 export const removeTree = (path: string): string => runProgram(['rm', '-rf', '--one-file-system', '--', path]);
 
-export interface Unpacked {
+interface Unpacked {
   /** Has each path of the snapshot below it. */
   readonly files: string;
   /** The owners that this machine does not know. */
