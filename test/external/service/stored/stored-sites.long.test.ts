@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { appAt } from './app.ts';
-import { TestHost } from './host.ts';
-import { setupMs, tarballName, version } from './prepare.ts';
+import { appAt } from '../app.ts';
+import { TestHost } from '../host.ts';
+import { setupMs, tarballName, version } from '../prepare.ts';
 import { addAddress, installSites } from './stored-sites.ts';
 
 /* These sites need ports 443 and 80, so they have a host of their own. Each test continues from the one before it. */

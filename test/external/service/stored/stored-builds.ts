@@ -1,5 +1,5 @@
-import { acceptTerms, outside, startAuthority } from './authority.ts';
-import type { TestHost } from './host.ts';
+import { acceptTerms, outside, startAuthority } from '../authority.ts';
+import type { TestHost } from '../host.ts';
 import { addAddress } from './stored-sites.ts';
 
 /* Two sites as a global Limpet 5.0.0 installs them. test/fixtures/stored-1bd42a9a/sites is a copy of the files that these steps leave. */

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { TestHost } from './host.ts';
-import { setupMs, tarballName } from './prepare.ts';
+import { TestHost } from '../host.ts';
+import { setupMs, tarballName } from '../prepare.ts';
 import { installBuilds, notesApp, push } from './stored-builds.ts';
 import { addAddress } from './stored-sites.ts';
 

@@ -1,6 +1,6 @@
-import { appAt } from './app.ts';
-import { acceptTerms, outside, startAuthority } from './authority.ts';
-import type { TestHost } from './host.ts';
+import { appAt } from '../app.ts';
+import { acceptTerms, outside, startAuthority } from '../authority.ts';
+import type { TestHost } from '../host.ts';
 
 /* Two sites as Limpet 4.0.0 installs them. test/fixtures/stored-841274b9/sites is a copy of the files that these steps leave. */
 
