@@ -39,6 +39,5 @@ export { asleepSince, keepAwake, readSleepPhase, waitWhile, wake } from './syste
 export { findUnitObstacle, formatUpgradeByRestart } from './systemd/unit-checks.ts';
 export { readUnitVariables, rootsFilesVariable } from './systemd/unit-variables.ts';
 export { findAppTarget, findCheckTarget, findClusterTarget, searchCluster, type Target } from './target/find-target.ts';
-export { notifyOfBackup } from './target/notify-owner.ts';
 export { askStatus, parseResult, runAsUser } from './target/run-as-user.ts';
 export { adviseUpgrade, findUpgradeWarnings } from './target/upgrade-advice.ts';
