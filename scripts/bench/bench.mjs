@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { benchAfterKill } from './after-kill.mjs';
 import { benchCrowd } from './crowds/crowd.mjs';
+import { benchDownloads } from './crowds/downloads.mjs';
 import { benchSessionLog } from './session-log.mjs';
 import { benchFirstVisit, benchPage } from './site/page.mjs';
 import { benchStaticFiles } from './site/static-files.mjs';
@@ -30,6 +31,7 @@ const parts = {
   survival: benchSurvival,
   'after-kill': benchAfterKill,
   crowd: benchCrowd,
+  downloads: benchDownloads,
   quiet: benchQuiet,
   'session-log': benchSessionLog,
 };

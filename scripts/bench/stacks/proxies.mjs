@@ -88,8 +88,11 @@ const nginxConfiguration = (port, backends, tls, { keepAlive = true, perServer =
   return isSite ? asSiteServer(whole) : whole;
 };
 
-/** The result is null if nginx is not installed. `through` is a command that runs nginx and each process of the app. */
-export async function startNginx(tls, app, { through = [], ...settings }) {
+/**
+ * The result is null if nginx is not installed. `through` is a command that runs nginx and each process of the app. `edit` changes the
+ * text of nginx's configuration.
+ */
+export async function startNginx(tls, app, { through = [], edit = (file) => file, ...settings }) {
   try {
     execFileSync('nginx', ['-v'], { stdio: 'ignore' });
   } catch {
@@ -98,7 +101,7 @@ export async function startNginx(tls, app, { through = [], ...settings }) {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
   const backends = await startBackends(folder, app, through);
   const port = await freePort();
-  writeFileSync(join(folder, 'configuration'), nginxConfiguration(port, backends, tls, settings));
+  writeFileSync(join(folder, 'configuration'), edit(nginxConfiguration(port, backends, tls, settings)));
   const child = spawnWords([...through, 'nginx', ...nginxArguments('configuration')], {
     cwd: folder,
     stdio: ['ignore', 'ignore', 'inherit'],
