@@ -1,9 +1,12 @@
 // What a file costs its server over HTTP/2 with TLS and compression. The sides take turns, and the figures count all their processes.
-// BEFORE=<a built clone> adds that version. CASES and SIDES choose among the names below, and ROUNDS changes the number of rounds.
+// BEFORE=<a built clone> adds that version. CASES, SIDES, FILES and PROTOCOL choose among the names below. ROUNDS changes the number of
+// rounds, and REST the seconds before the first one.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { Agent, get } from 'node:http';
 import { connect } from 'node:http2';
+import { Agent as TlsAgent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,7 +23,10 @@ const rounds = Number(process.env.ROUNDS ?? 7);
 const firstRounds = 4;
 const clients = 4;
 /** V8 gives the memory of a start back only after this time. */
-const restMs = 60_000;
+const restMs = 1_000 * Number(process.env.REST ?? 60);
+const [protocol] = pick({ http2: 0, https: 0, http: 0 }, 'PROTOCOL');
+const isTls = protocol !== 'http';
+const accepted = { 'accept-encoding': 'gzip, deflate, br, zstd' };
 
 function makeFiles() {
   const script = Buffer.concat(
@@ -30,23 +36,30 @@ function makeFiles() {
     { name: 'large.js', bytes: script.subarray(0, 650_000), requests: 40 },
     { name: 'small.js', bytes: script.subarray(0, 30_000), requests: 400 },
     { name: 'photo.jpg', bytes: randomBytes(400_000), requests: 200 },
+    { name: 'thumbnail.jpg', bytes: randomBytes(40_000), requests: 400 },
   ];
 }
 
 async function startNginx(root, more) {
   const nginx = await startServer('nginx', (port, folder) => {
     const files = `ssl_protocols TLSv1.3; types { text/javascript js; image/jpeg jpg; } root ${root}; ${more}`;
-    const plain = nginxFile({ port, upstreams: '', target: '', tls: { cert, key } });
+    const plain = nginxFile({ port, upstreams: '', target: '', tls: isTls ? { cert, key } : null });
     // Limpet writes no access log by default.
     const whole = asSiteServer(plain).replace('access_log access.log;', 'access_log off;');
     writeFileSync(join(folder, 'configuration'), whole.replace(/location \/ \{[^}]*\}/, files));
     return nginxArguments('configuration');
   });
-  return { ...nginx, url: `https://127.0.0.1:${nginx.port}` };
+  return { ...nginx, url: `${isTls ? 'https' : 'http'}://127.0.0.1:${nginx.port}` };
 }
 
 const startLimpet = (clone, app, flags) =>
-  startCluster({}, [...tlsFlags, '--http2', '--compress', ...flags], null, app, join(clone, 'bin/limpet.js'));
+  startCluster(
+    {},
+    [...(isTls ? [...tlsFlags, '--http2'] : []), '--compress', ...flags],
+    null,
+    app,
+    join(clone, 'bin/limpet.js'),
+  );
 
 function listSides(folder) {
   const root = join(folder, 'public');
@@ -69,22 +82,38 @@ function listSides(folder) {
   ].filter(([name], at) => at === 0 || isSelected(name));
 }
 
-const sumOf = ({ pid }, measure) => [pid, ...childrenOf(pid)].reduce((sum, one) => sum + measure(one), 0);
+const sumOf = ({ pid, pids = [pid, ...childrenOf(pid)] }, measure) => pids.reduce((sum, one) => sum + measure(one), 0);
 
 const privateMb = (pid) =>
   Number(/^Private_Dirty:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1'))[1]) / 1024;
 
 /** With the windows of Chromium. */
 async function openSession(url) {
+  if (protocol !== 'http2') {
+    const agent = new (isTls ? TlsAgent : Agent)({ keepAlive: true, rejectUnauthorized: false });
+    const session = { url, agent, close: () => agent.destroy() };
+    await download(session, 'small.js');
+    return session;
+  }
   const session = connect(url, { rejectUnauthorized: false, settings: { initialWindowSize: 6 * 2 ** 20 } });
   await once(session, 'remoteSettings');
   session.setLocalWindowSize(15 * 2 ** 20);
   return session;
 }
 
-async function download(session, name) {
-  const stream = session.request({ ':path': `/${name}`, 'accept-encoding': 'gzip, deflate, br, zstd' });
+async function getStream(session, name) {
+  const stream = session.request({ ':path': `/${name}`, ...accepted });
   const [[head], pieces] = await Promise.all([once(stream, 'response'), stream.toArray()]);
+  return [head, pieces];
+}
+
+async function getResponse({ url, agent }, name) {
+  const [response] = await once(get(new URL(name, url), { agent, headers: accepted }), 'response');
+  return [{ ':status': response.statusCode, ...response.headers }, await response.toArray()];
+}
+
+async function download(session, name) {
+  const [head, pieces] = await (protocol === 'http2' ? getStream : getResponse)(session, name);
   if (head[':status'] !== 200) throw new Error(`${name} has got the status ${head[':status']}`);
   return { coding: head['content-encoding'], pieces };
 }
@@ -155,11 +184,12 @@ const compareFiles = (folder, files) =>
   withSides(listSides(folder), async (sides) => {
     await sleep(restMs);
     printMemory(sides, 'at rest');
-    for (const file of files) await compare(sides, file);
+    const byName = Object.fromEntries(files.map((file) => [file.name, file]));
+    for (const name of pick(byName, 'FILES')) await compare(sides, byName[name]);
     printMemory(sides, 'afterwards');
   });
 
-/** What the lookup of a file adds to a page of the app. */
+/** What the lookup of a file adds to the balancer's time for a page of the app. Some paths could be another spelling of an upload. */
 function comparePage(folder, [script]) {
   const [app, bytes] = [join(folder, 'page.cjs'), script.bytes.subarray(0, 10_000)];
   const respond = "(_, res) => res.setHeader('content-type', 'text/html').end(page)";
@@ -169,14 +199,22 @@ function comparePage(folder, [script]) {
   );
   const start =
     (clone, ...flags) =>
-    () =>
-      startLimpet(clone, app, ['--nodes', '1', ...flags]);
+    async () => {
+      const cluster = await startLimpet(clone, app, ['--nodes', '1', ...flags]);
+      return { ...cluster, pids: (await cluster.status()).balancers.map(({ pid }) => pid) };
+    };
+  const files = ['--static', join(folder, 'public')];
   const starts = [
     ['Limpet', start(ownClone)],
-    ['Limpet beside --static', start(ownClone, '--static', join(folder, 'public'))],
-    ...(process.env.BEFORE?.split(',') ?? []).map((clone) => [`Limpet in ${clone}`, start(clone)]),
+    ['Limpet beside --static', start(ownClone, ...files)],
+    ...(process.env.BEFORE?.split(',') ?? []).map((clone) => [
+      `Limpet in ${clone} beside --static`,
+      start(clone, ...files),
+    ]),
   ];
-  return withSides(starts, (sides) => compare(sides, { name: 'page', bytes, requests: 1_000 }));
+  return withSides(starts, async (sides) => {
+    for (const name of ['shop/page', 'shop/Page', 'shop/page/']) await compare(sides, { name, bytes, requests: 500 });
+  });
 }
 
 const cases = { files: compareFiles, page: comparePage };
