@@ -1,3 +1,4 @@
+import { arrivals } from '../connection/arrivals.ts';
 import { fullBatchesPerTurn } from '../limits/limits.ts';
 
 /**
@@ -21,7 +22,8 @@ export class BatchQueue {
   #schedule(): void {
     if (this.#isScheduled || this.#waiting.size === 0) return;
     this.#isScheduled = true;
-    setImmediate(() => this.#sendOldest());
+    const send = (): void => this.#sendOldest();
+    setImmediate(() => arrivals.passed?.then(send) ?? send());
   }
 
   #sendOldest(): void {

@@ -1,6 +1,7 @@
 import { statSync, truncateSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { SiteFolder } from '../../testing/site-folder.ts';
+import { arrivals } from '../connection/arrivals.ts';
 import { FileReader } from './file-reader.ts';
 
 /** The reads of the slow disk that have not returned, and whether one of them has blocked the event loop. */
@@ -45,4 +46,17 @@ test('large files on a slow disk block neither the event loop nor the reads of s
     disk.pending.shift()?.();
     expect(await download).toBe(65_536);
   }
+});
+
+test('a large file is not read while new connections are waiting, and a small one is', async () => {
+  const { promise: passed, resolve: pass } = Promise.withResolvers<void>();
+  using _waiting = vi.spyOn(arrivals, 'passed', 'get').mockReturnValue(passed);
+  truncateSync(site.at('large.zip'), disk.slowBytes);
+  const download = readFirst('large.zip', performance.now());
+  expect(await readFirst('page.html', Number.NEGATIVE_INFINITY)).toBe(4);
+  expect(disk.pending).toEqual([]);
+  pass();
+  await vi.waitFor(() => expect(disk.pending).not.toEqual([]), { interval: 1 });
+  disk.pending.shift()?.();
+  expect(await download).toBe(65_536);
 });

@@ -1,6 +1,7 @@
 import { closeSync, constants, fstatSync, openSync, read, readSync, type Stats, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { attempt } from '@limpet/core';
+import { arrivals } from '../connection/arrivals.ts';
 import { lentBytes } from '../connection/lent-buffers.ts';
 
 /** A file as it was at its lookup. */
@@ -22,6 +23,9 @@ let openFiles = 0;
 const smallBytesMax = 1024 * 1024;
 /** A small file is still in the page cache so long after it was read. */
 const cachedMs = 10_000;
+
+export const isJustRead = ({ stats, readAtMs }: FileState): boolean =>
+  stats.size <= smallBytesMax && performance.now() - readAtMs <= cachedMs;
 
 const readInThread = promisify(read);
 
@@ -84,12 +88,10 @@ export class FileReader {
    * called. `to` is exclusive.
    */
   read(from: number, to: number, use: (piece: Buffer) => void): boolean | Promise<boolean> {
-    const { stats, readAtMs } = this.file;
-    const isSmall = stats.size <= smallBytesMax;
     const fd = this.#open();
     if (fd === null) return false;
-    if (!isSmall || performance.now() - readAtMs > cachedMs)
-      return this.#readInTurn(isSmall ? smallFiles : largeFiles, from, to, use);
+    if (!isJustRead(this.file))
+      return this.#readInTurn(this.file.stats.size <= smallBytesMax ? smallFiles : largeFiles, from, to, use);
     cachedPiece ??= Buffer.allocUnsafeSlow(lentBytes);
     const bytes = readSync(fd, cachedPiece, 0, Math.min(lentBytes, to - from), from);
     return this.#deliver(fd, cachedPiece.subarray(0, bytes), from + bytes === to, use);
@@ -115,6 +117,7 @@ export class FileReader {
     const turn = queue.take();
     if (turn instanceof Promise) this.pause();
     const buffer = await turn;
+    if (queue === largeFiles) await arrivals.passed;
     try {
       const fd = this.#open();
       if (fd === null) return false;
