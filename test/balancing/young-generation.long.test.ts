@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { startCluster } from '../support/cluster.ts';
 
 const hasFlag = ({ pid }: { readonly pid: number | null }): boolean =>
-  readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('--max-semi-space-size=8');
+  readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('--max-semi-space-size=4');
 
 test.skipIf(process.platform !== 'linux').each([
   [undefined, true],

@@ -2,6 +2,7 @@ import { listenFd, lowerHelperPriority, redirectFd } from '@limpet/system';
 import { Balancer } from './balancer.ts';
 import type { BalancerIdentity } from './launch.ts';
 import { createLog } from './log/log.ts';
+import { releaseAfterLoad } from './release-memory.ts';
 import { warmUp } from './warm-up.ts';
 
 /** An uncaught error with one of these codes affects only one connection. See also connection/exceptions.ts. */
@@ -31,6 +32,7 @@ export function startBalancer(
       if (welcome.hasNodes && welcome.sleepAfterMs == null)
         warmUp(welcome).catch((err: unknown) => log.debug({ err }, 'the warm-up has failed'));
     },
+    onReading: releaseAfterLoad(),
     onEnd,
   });
   process.on('exit', () => balancer.closeLogs());

@@ -7,6 +7,19 @@ import type { Coding } from './negotiation.ts';
 const chunkSizeFor = (bytes: Buffer): number =>
   Math.min(constants.Z_MIN_CHUNK + (bytes.length >> 1), constants.Z_DEFAULT_CHUNK);
 
+/** Node makes a stream for each call, which lives until the next full collection (see `detachClosed`). It must not keep its buffers alive. */
+export function compressNow<Options>(
+  compress: (bytes: Buffer, options: Options) => Buffer,
+  bytes: Buffer,
+  own: Options,
+): Buffer {
+  const result: unknown = compress(bytes, { ...own, chunkSize: chunkSizeFor(bytes), info: true });
+  const { buffer, engine } = result as { buffer: Buffer; engine: { _outBuffer: unknown; _writeState: unknown } };
+  engine._outBuffer = null;
+  engine._writeState = null;
+  return buffer;
+}
+
 /** As small as nginx's gzip in half its time. Quality 1 saves a twentieth of the bytes, and needs 1 MB for each call. */
 const brotliParams = { [constants.BROTLI_PARAM_QUALITY]: 0 };
 /** One above nginx's, which makes up for the short history of a piece. */
@@ -14,7 +27,7 @@ const gzipLevel = 2;
 
 export function compressWhole(coding: Coding, body: Buffer): Buffer {
   if (coding === 'gzip') return new GzipEncoder().end(body);
-  return brotliCompressSync(body, { chunkSize: chunkSizeFor(body), params: brotliParams });
+  return compressNow(brotliCompressSync, body, { params: brotliParams });
 }
 
 /** `well` is a fifth smaller than nginx's gzip, in twice its time. `best` saves another tenth, in fifty times its time. */
@@ -62,8 +75,7 @@ export class GzipEncoder {
     // For an empty buffer, which may have no address, zlib's crc32 returns 0 in place of the checksum so far.
     if (piece.length > 0) this.#checksum = crc32(piece, this.#checksum);
     this.#length += piece.length;
-    const options = { level: gzipLevel, finishFlush, dictionary: this.#history, chunkSize: chunkSizeFor(piece) };
-    const blocks = deflateRawSync(piece, options);
+    const blocks = compressNow(deflateRawSync, piece, { level: gzipLevel, finishFlush, dictionary: this.#history });
     const header = this.#header;
     this.#header = noBytes;
     return header.length === 0 ? blocks : Buffer.concat([header, blocks]);

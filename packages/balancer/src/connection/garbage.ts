@@ -1,3 +1,4 @@
+import { Duplex } from 'node:stream';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
@@ -24,6 +25,18 @@ export function countGarbage({ length }: Buffer): void {
 export function collectGarbage(type: 'minor' | 'major'): void {
   collect ??= exposeCollector();
   collect({ type });
+}
+
+const ignore = (): void => {};
+
+/**
+ * Call when a stream has closed. Node's writable streams survive every collection of the young generation, because V8 allocates their
+ * `onwrite` function in the old one. Without this, all that their listeners refer to would wait for a full collection too.
+ */
+export function detachClosed(stream: Duplex): void {
+  stream.emit = Duplex.prototype.emit;
+  stream.push = Duplex.prototype.push;
+  stream.removeAllListeners().on('error', ignore);
 }
 
 /** Only a new context gets the function. */

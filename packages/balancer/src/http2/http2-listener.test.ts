@@ -1,6 +1,9 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
+import { Duplex } from 'node:stream';
 import { createServer, connect as secure } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { CrashSuspects } from '@limpet/core';
@@ -105,4 +108,17 @@ test('serves a connection until the drain begins, and then sends GOAWAY', async 
   const told = new Promise((resolve) => session.once('goaway', (code, lastStream) => resolve([code, lastStream])));
   front.drain();
   expect(await told).toEqual([0, 1]);
+});
+
+test('leaves nothing of a request on its closed stream', async () => {
+  const { port } = await start();
+  const { promise: created, resolve } = Promise.withResolvers<unknown>();
+  subscribe('http2.server.stream.created', resolve);
+  closing.push(() => unsubscribe('http2.server.stream.created', resolve));
+  const session = connectHttp2(`https://127.0.0.1:${port}`, { rejectUnauthorized: false }).on('error', () => {});
+  session.request({ ':authority': 'a', ':path': '/', ':method': 'POST' }).end('a body').resume();
+  const { stream } = (await created) as { readonly stream: Duplex };
+  await once(stream, 'close');
+  const { emit, push } = Duplex.prototype;
+  expect([stream.eventNames(), stream.emit, stream.push]).toEqual([['error'], emit, push]);
 });

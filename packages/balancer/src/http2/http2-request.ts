@@ -135,10 +135,11 @@ function openBody(stream: ServerHttp2Stream, hasResponded: () => boolean): BodyS
   let hasLastFrame = false;
   let isRead = false;
   const { push } = stream;
-  stream.push = (chunk) => {
+  const watchPush: typeof push = (chunk) => {
     hasLastFrame ||= chunk === null && !stream.closed;
     return push.call(stream, chunk);
   };
+  stream.push = watchPush;
   stream.once('end', () => {
     isRead = !stream.closed && !hasResponded();
   });
