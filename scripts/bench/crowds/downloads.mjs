@@ -2,6 +2,7 @@
 // the visitors' longest wait, and the proxy's memory before, with and after the crowd.
 // CASES, PROTOCOL and SOURCE choose among the names below. READERS is the size of the crowd, and REST the seconds of rest before and after
 // it. LOOPBACK=1 leaves the crowd loopback's large packets. BEFORE=<built clones, with commas> adds those versions, and SIDES selects by name.
+// With BRIEF=1, the crowd leaves once all of its downloads have begun, and not when the proxy has filled their buffers.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
@@ -103,7 +104,7 @@ async function meetCrowd(side, coding) {
   const visiting = setInterval(() => visits.push(visit(side, coding)), visitEveryMs);
   try {
     const [failed] = await once(crowd, 'message');
-    await untilIdle(side);
+    if (!process.env.BRIEF) await untilIdle(side);
     clearInterval(visiting);
     const waitMs = percentile(await Promise.all(visits), 1);
     return { waitMs, failed, cpuS: (sumOf(side, cpuOf) - beforeUs) / 1e6, mb: sumOf(side, residentMb) };

@@ -2,6 +2,7 @@
 // bytes. It sends one message when each of them has had those bytes or has failed, and its clients leave when it is killed.
 import { dlopen } from 'node:ffi';
 import { BoundSocket, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { request } from './downloads-client.mjs';
 
 const { url, protocol, coding, readers, isLoopback } = JSON.parse(process.argv[2]);
@@ -11,8 +12,8 @@ const { setsockopt } = dlopen(null, {
 }).functions;
 
 /**
- * Linux's SO_RCVBUF and TCP_MAXSEG. With loopback's own packets of 64 KB, the kernel takes megabytes for each client, and the crowd uses
- * up the machine's memory for TCP.
+ * Linux's SO_RCVBUF and TCP_MAXSEG. With loopback's own packets of 64 KB, the kernel takes megabytes for each client. Even so it takes about
+ * 700 KB, so 5,000 clients can use up the machine's memory for TCP (`net.ipv4.tcp_mem`).
  */
 const slowLine = [
   [1, 8, 16_384],
@@ -26,7 +27,12 @@ function openSocket(at) {
   return new Socket({ handle }).connect(Number(new URL(url).port), '127.0.0.1');
 }
 
-const begin = (_, at) => request(openSocket(at), protocol, '/large.txt', coding);
-const downloads = await Promise.all(Array.from({ length: readers }, begin));
+const begun = [];
+while (begun.length < readers) {
+  begun.push(request(openSocket(begun.length), protocol, '/large.txt', coding));
+  // Each request follows its connection at once. Otherwise the proxy would accept the whole crowd before it had any work.
+  await nextTurn();
+}
+const downloads = await Promise.all(begun);
 process.on('disconnect', () => process.exit());
 process.send(downloads.filter(({ isServed }) => !isServed).length);

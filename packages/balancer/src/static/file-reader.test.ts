@@ -1,5 +1,5 @@
 import { statSync, truncateSync } from 'node:fs';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { SiteFolder } from '../../testing/site-folder.ts';
 import { arrivals } from '../connection/arrivals.ts';
 import { FileReader } from './file-reader.ts';
@@ -23,7 +23,7 @@ vi.mock(import('node:fs'), async (importOriginal) => {
 });
 
 const site = new SiteFolder().put({ 'large.zip': '', 'page.html': 'page' });
-afterEach(() => site.close());
+afterAll(() => site.close());
 
 async function readFirst(name: string, readAtMs: number): Promise<number> {
   const stats = statSync(site.at(name));
