@@ -24,9 +24,6 @@ const smallBytesMax = 1024 * 1024;
 /** A small file is still in the page cache so long after it was read. */
 const cachedMs = 10_000;
 
-export const isJustRead = ({ stats, readAtMs }: FileState): boolean =>
-  stats.size <= smallBytesMax && performance.now() - readAtMs <= cachedMs;
-
 const readInThread = promisify(read);
 
 /** Two threads of the pool, each with a buffer. Reads wait for one in the order of their arrival. */
@@ -88,10 +85,12 @@ export class FileReader {
    * called. `to` is exclusive.
    */
   read(from: number, to: number, use: (piece: Buffer) => void): boolean | Promise<boolean> {
+    const { stats, readAtMs } = this.file;
+    const isSmall = stats.size <= smallBytesMax;
     const fd = this.#open();
     if (fd === null) return false;
-    if (!isJustRead(this.file))
-      return this.#readInTurn(this.file.stats.size <= smallBytesMax ? smallFiles : largeFiles, from, to, use);
+    if (!isSmall || performance.now() - readAtMs > cachedMs)
+      return this.#readInTurn(isSmall ? smallFiles : largeFiles, from, to, use);
     cachedPiece ??= Buffer.allocUnsafeSlow(lentBytes);
     const bytes = readSync(fd, cachedPiece, 0, Math.min(lentBytes, to - from), from);
     return this.#deliver(fd, cachedPiece.subarray(0, bytes), from + bytes === to, use);
