@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { BatchQueue } from '../compression/batch-queue.ts';
-import { arrivals, holdMsMax } from './arrivals.ts';
+import { Arrivals, arrivals, holdMsMax } from './arrivals.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -26,4 +26,17 @@ test('a download waits until the connections in the backlog have been accepted',
 
 test('a download goes on although connections keep arriving', async () => {
   expect(await countArrivalsBeforeBatch(100, 1)).toBeLessThanOrEqual(holdMsMax + 2);
+});
+
+test('downloads have most of the turns while connections keep arriving', async () => {
+  const own = new Arrivals();
+  let [turns, free] = [0, 0];
+  vi.spyOn(performance, 'now').mockImplementation(() => turns);
+  for (; turns < 800; turns += 1) {
+    own.record();
+    if (own.passed === null) free += 1;
+    await nextTurn();
+  }
+  await own.passed;
+  expect(free / turns).toBeCloseTo(0.75, 1);
 });

@@ -1,5 +1,6 @@
-/** Under a lasting stream of new connections, downloads get a turn this often. */
 export const holdMsMax = 20;
+/** Downloads wait for at most this share of the time, so that they do not crawl while connections keep arriving. */
+const holdShareMax = 0.25;
 
 /**
  * Lets downloads give way to new connections. Node accepts one connection in each turn of the event loop. If every turn also worked for
@@ -8,11 +9,13 @@ export const holdMsMax = 20;
 export class Arrivals {
   #hasArrival = false;
   #passed: Promise<void> | null = null;
+  #nextHoldMs = 0;
 
   /** A connection was accepted in this turn, so more may be waiting. */
   record(): void {
     this.#hasArrival = true;
-    this.#passed ??= new Promise((resolve) => this.#watch(performance.now() + holdMsMax, resolve));
+    const nowMs = performance.now();
+    if (nowMs >= this.#nextHoldMs) this.#passed ??= new Promise((resolve) => this.#watch(nowMs, resolve));
   }
 
   /** Resolves after a turn without a new connection, or after `holdMsMax`. Null if there is nothing to wait for. */
@@ -20,11 +23,13 @@ export class Arrivals {
     return this.#passed;
   }
 
-  #watch(untilMs: number, resolve: () => void): void {
+  #watch(sinceMs: number, resolve: () => void): void {
     setImmediate(() => {
-      const isOver = !this.#hasArrival || performance.now() >= untilMs;
+      const heldMs = Math.min(performance.now() - sinceMs, holdMsMax);
+      const isOver = !this.#hasArrival || heldMs === holdMsMax;
       this.#hasArrival = false;
-      if (!isOver) return this.#watch(untilMs, resolve);
+      if (!isOver) return this.#watch(sinceMs, resolve);
+      this.#nextHoldMs = sinceMs + heldMs / holdShareMax;
       this.#passed = null;
       resolve();
     });
