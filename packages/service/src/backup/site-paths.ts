@@ -28,8 +28,8 @@ import type { StoredPath } from './manifest.ts';
 
 interface SitePaths {
   readonly paths: readonly StoredPath[];
-  /** What the service needs, and the paths lack. */
-  readonly problems: readonly string[];
+  /** What the service's settings name. The site can choose some of these, so they only show what the paths lack. */
+  readonly used: readonly string[];
 }
 
 /** The options that name what each start reads. */
@@ -90,7 +90,7 @@ export function findSitePaths(service: InstalledService, account: Account): Site
     ...readUsedFiles(service, account),
     ...data.map((path) => join(workingFolderOf(service), path)),
   ];
-  return { paths, problems: asUser(account, () => findUnstored(service, used, paths)) };
+  return { paths, used };
 }
 
 /** The owner's unit settings, the files of an install that a person has changed, and the certificate. */
@@ -167,12 +167,3 @@ function mergePaths(found: readonly FoundPath[]): readonly StoredPath[] {
     .map(({ path, isOwn, names }) => ({ path, isOwn, aliases: names.filter((name) => !comesWithAnother(name)) }))
     .sort((one, other) => (one.path < other.path ? -1 : 1));
 }
-
-/** Call it as the service's user. */
-const findUnstored = ({ name, folder }: InstalledService, used: readonly string[], paths: readonly StoredPath[]) =>
-  used.flatMap((path) => {
-    const real = realOf(path);
-    if (real === null || paths.some((one) => isInside(real, one.path))) return [];
-    const what = real === path ? path : `${path} leads to ${real}, which`;
-    return `${what} is outside the folders of ${name}. To have it stored, name it in a flag of the service, or link to it as root in ${folder}`;
-  });

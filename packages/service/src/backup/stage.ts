@@ -12,6 +12,7 @@ import { type DumpRequest, runDump } from './dump.ts';
 import { findLiveRelease, freezePushFiles } from './freeze.ts';
 import { type LeftOut, pushFilesIn } from './left-out.ts';
 import { layout, type StoredDatabase } from './manifest.ts';
+import { findDataLinks } from './unstored.ts';
 
 /* Prepares what restic cannot read while the site runs. It works as the service's user, in a process that has no secret of the repository. */
 
@@ -32,6 +33,8 @@ export interface Staged {
   /** Null for a service without releases. */
   readonly live: string | null;
   readonly databases: readonly StoredDatabase[];
+  /** The symlinks to data folders that the snapshot lacks. */
+  readonly links: readonly string[];
   /** Those of the request, and what the copies replace. */
   readonly leftOut: readonly LeftOut[];
   readonly problems: readonly string[];
@@ -99,6 +102,7 @@ async function copyData(request: StageRequest, live: string | null, say: Say, si
   return {
     live,
     databases,
+    links: findDataLinks(roots, leftOut),
     leftOut: [...leftOut, ...replaced.map((path) => ({ path }))],
     problems: [failure ?? [], problems].flat(),
   };

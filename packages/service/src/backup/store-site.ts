@@ -9,6 +9,7 @@ import { isInside, outermost } from '../files/app-files.ts';
 import { makeFolderWithMode, realOf, statOf } from '../machine/changes.ts';
 import {
   type Account,
+  asUser,
   commandAs,
   runProgram,
   serviceError,
@@ -40,6 +41,7 @@ import { findSitePaths } from './site-paths.ts';
 import { prepareView } from './snapshot-view.ts';
 import { completeTag, incompleteTag, type StoredSnapshot, tagsOf } from './snapshots.ts';
 import type { Staged, StageMessage, StageRequest } from './stage.ts';
+import { findUnstored } from './unstored.ts';
 
 /* Makes the snapshot of one service. */
 
@@ -85,10 +87,11 @@ export async function storeSite(name: string, run: BackupRun): Promise<StoredSit
   open.defer(removeWork);
   makeWorkFolders(account);
 
-  const { paths, problems: unstored } = findSitePaths(service, account);
+  const { paths, used } = findSitePaths(service, account);
   const request = planStage(service, account, outermost(paths.map(({ path }) => path)), run.settings);
-  const { live, databases, leftOut, problems: unstaged } = await stage(request, say, signal);
+  const { live, databases, links, leftOut, problems: unstaged } = await stage(request, say, signal);
   if (live !== null) open.use(holdRelease(account, live));
+  const unstored = asUser(account, () => findUnstored(service, request.roots, { used, links }));
   const isMoving = statOf(movingFolderOf(request.state)) !== undefined;
   const manifest: SnapshotManifest = {
     format: 1,
@@ -199,7 +202,7 @@ function holdRelease(account: Account, release: string): Disposable {
 }
 
 /** The user reads a file that the user can replace. */
-function readKeys(account: Account): string | null {
+export function readKeys(account: Account): string | null {
   const file = findKeysFile(account);
   if (findUntrusted(file) === null) return attempt(() => readFileSync(file, 'utf8'), null);
   const { isOk, output } = tryProgramAs(account, ['cat', file], { timeout: 10_000, maxBuffer: 1024 ** 2 });
