@@ -7,15 +7,17 @@ import { drainStoredJobs } from '@limpet/supervisor';
 import type { SnapshotManifest } from '../backup/manifest.ts';
 import type { Restic } from '../backup/restic.ts';
 import { formatSnapshotTime, type StoredSnapshot, shortIdOf } from '../backup/snapshots.ts';
-import { listed } from '../files/app-files.ts';
+import { isInside, listed } from '../files/app-files.ts';
 import { syncFront } from '../front/haproxy.ts';
 import { certbotFolder, renewalFileOf } from '../https/certbot-files.ts';
 import { domainsOf, namesOf } from '../https/domains.ts';
 import { installService } from '../install/install-service.ts';
 import { Changes, readPresent, writeWhole } from '../machine/changes.ts';
 import { asUser, problemOf, runProgram, serviceError, systemPath, tryProgram } from '../machine/machine.ts';
+import { OwnFiles } from '../permissions/own-files.ts';
+import { listUsedPaths } from '../permissions/sites-apart.ts';
 import { withJobNames } from '../plan/choose-jobs.ts';
-import { planService } from '../plan/plan-service.ts';
+import { type InstallRequest, planService } from '../plan/plan-service.ts';
 import {
   formatRecord,
   type InstalledService,
@@ -30,6 +32,7 @@ import { backupFolder } from '../records/last-backup.ts';
 import { listFiles } from '../releases/release-record.ts';
 import { unitFilesOf } from '../systemd/service-files.ts';
 import { findConflicts, moveAside, placeFiles } from './place-files.ts';
+import { keepAccess, type PresentAccess, readPresentAccess, readServiceMaintenance } from './present-access.ts';
 import { assertUserFits, provideUser, restoreKeys } from './restored-user.ts';
 import { dumpsName, removeTree, unpack, warnOfGaps } from './unpack.ts';
 
@@ -52,6 +55,8 @@ interface RestoreProgress {
   readonly step: 'placing' | 'placed' | 'installed';
   /** The names of the jobs that the restore has drained. Absent until that is decided. */
   readonly drained?: readonly string[];
+  /** While the files are placed: the access to the service that the restore has taken away. */
+  readonly access?: PresentAccess;
 }
 
 const restoresFolder = join(backupFolder, 'restores');
@@ -104,7 +109,7 @@ export async function restoreService(
     await bringFiles(snapshot, manifest, context.restic, say);
   }
   for (const line of warnOfGaps(snapshot, manifest)) say(line);
-  restoreKeys(manifest, say);
+  await reopenForNeighbours(manifest, context.call, say);
   await install(snapshot, serviceNamed(readServices(), name), context, say);
 }
 
@@ -125,11 +130,15 @@ async function bringFiles(
     const { files, strangers } = await unpack(restic, snapshot, manifest, folder);
     if (strangers.length > 0)
       say(`warning: this server has no user ${strangers.join(' or ')}, whose files now belong to root or nobody`);
+    const present = readServices().find((one) => one.name === name);
+    const access = (present ? undefined : readProgress(name)?.access) ?? readPresentAccess(manifest, present);
+    keepAccess(manifest, access, files);
     // Only now, so that a wrong password or a full disk leaves the present service running.
-    writeProgress(name, { snapshot: snapshot.id, step: 'placing' });
+    writeProgress(name, { snapshot: snapshot.id, step: 'placing', access });
     const ending = `.before-restore-${new Date().toISOString().replace(/[-:]|Z/g, '')}`;
     await withdrawService(name, ending, say);
     placeFiles(manifest, files, ending, say);
+    restoreKeys(manifest, access.isInstalled, say);
     useOwnCertbotAccount(name);
     runProgram(['sync', '--file-system', folder]);
     writeWhole(recordFileOf(name), formatRecord(service));
@@ -158,19 +167,47 @@ function useOwnCertbotAccount(name: string): void {
     writeWhole(renewalFileOf(name), settings.replace(line, ''));
 }
 
+/** The restored files have no ACLs, so other services that name one of them could not start again. */
+async function reopenForNeighbours(
+  { service, paths }: SnapshotManifest,
+  call: Invocation,
+  say: (line: string) => void,
+): Promise<void> {
+  const isRestored = (used: string): boolean => paths.some(({ path, isOwn }) => isOwn && isInside(used, path));
+  for (const other of readServices()) {
+    if (other.name === service.name || !listUsedPaths(other).some(isRestored)) continue;
+    const changes = new Changes();
+    try {
+      const { plan, named } = await planAgain(call, other);
+      new OwnFiles(plan, named, serviceAccountOf(other), changes).openForReading(null);
+      changes.commit();
+      for (const line of changes.lines) say(line);
+    } catch (error) {
+      say(`warning: ${other.name} uses files of ${service.name}, and may not start again: ${problemOf(error)}`);
+      say(`To let it read them, run: limpet service install --service ${other.name}`);
+    }
+  }
+}
+
+/** The plan of an install without flags. */
+const planAgain = (call: Invocation, service: InstalledService): Promise<InstallRequest> =>
+  planService(
+    { ...call, words: [], rest: [], flags: new Map([['--name', [service.name]]]), folder: service.folder },
+    service,
+  );
+
 async function install(
   snapshot: StoredSnapshot,
   service: InstalledService,
   { call, askForJobs }: RestoreContext,
   say: (line: string) => void,
 ): Promise<void> {
-  const { name, folder, beforeBackup } = service;
+  const { name, beforeBackup } = service;
   runProgram(['systemctl', 'daemon-reload']);
-  const flags = new Map([['--name', [name]]]);
   const staysStopped = beforeBackup !== undefined || !snapshot.isComplete;
   let drained = readProgress(name)?.drained;
   try {
-    const request = await planService({ ...call, words: [], rest: [], flags, folder }, service);
+    const request = await planAgain(call, service);
     const { plan, settings } = request;
     if (drained === undefined) {
       const mayRun = settings.job.length === 0 || (await askForJobs(name, withJobNames(settings.job)));
@@ -185,6 +222,8 @@ async function install(
   } catch (error) {
     throw serviceError(`the files of ${name} are in place, but its install has failed:\n${problemOf(error)}`);
   }
+  if (readServiceMaintenance(service) !== null)
+    say(`${name} is in maintenance mode. To open it to visitors, run: limpet maintenance off --service ${name}`);
   if (drained.length === 0) return;
   say(`The jobs of ${name} do not run yet. When the old server no longer runs them, start them with:`);
   for (const job of drained) say(`  ${formatCommand(['limpet', 'undrain', job, '--service', name])}`);

@@ -40,8 +40,8 @@ export function provideUser({ service, home, paths }: SnapshotManifest, say: Say
   say(`made the ${service.user === undefined ? 'user' : 'login'} ${name}`);
 }
 
-/** Keys in the service's own folder have come with it. Any other file of keys is written only if it is missing. */
-export function restoreKeys({ service, keys }: SnapshotManifest, say: Say): void {
+/** Keys in the service's own folder have come with it. Any other file of keys is written only if it is missing, and the service is new here. */
+export function restoreKeys({ service, keys }: SnapshotManifest, wasInstalled: boolean, say: Say): void {
   if (keys === null) return;
   const account = serviceAccountOf(service);
   const file = findKeysFile(account);
@@ -49,13 +49,13 @@ export function restoreKeys({ service, keys }: SnapshotManifest, say: Say): void
   try {
     asUser(isRoots ? null : account, () => {
       const present = readPresent(file);
-      if (present === null) {
+      if (present === null && !wasInstalled) {
         if (isRoots) new Changes().makeFolder(dirname(file));
         else mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
         writeFileSync(file, keys, { flag: 'wx', mode: isRoots ? 0o644 : 0o600 });
         say(`wrote the SSH keys of ${account.name} to ${file}`);
-      } else if (present.trim() !== keys.trim())
-        say(`${file} stays as it is, so other SSH keys may push than on the old server`);
+      } else if (present?.trim() !== keys.trim())
+        say(`${file} stays as it is, so other SSH keys may push than at the time of the snapshot`);
     });
   } catch (error) {
     say(`warning: the SSH keys of ${account.name} were not restored: ${problemOf(error)}`);
