@@ -29,7 +29,7 @@ const readJobs = async (host: TestHost) => JSON.parse(await host.run('limpet sta
 /** It keeps its pages in PostgreSQL. */
 const wikiApp = `import { execFileSync } from 'node:child_process';
 import { createServer } from 'node:http';
-const ask = (sql) => execFileSync('psql', ['-Atc', sql, process.env.DATABASE_URL]);
+const ask = (sql) => execFileSync('psql', ['-Atc', sql]);
 createServer(({ method, url }, response) => {
   if (method === 'PUT') ask(\`create table if not exists pages (name text); insert into pages values ('\${url}')\`);
   response.end(ask('select name from pages'));
@@ -39,7 +39,7 @@ const addDatabase = [
   'apt-get install -y postgresql',
   'cd /',
   'runuser -u postgres -- createuser wiki',
-  'runuser -u postgres -- createdb -O wiki wiki',
+  'runuser -u postgres -- createdb -O wiki pages',
 ].join('\n');
 
 async function prepare(host: TestHost): Promise<void> {
@@ -90,7 +90,7 @@ beforeAll(async () => {
       "npx limpet service install app.mjs --domain shop.localhost --nodes 1 --adopt-sessions on --git --writable uploads --writable shop.db --job 'mail: sleep 1000'",
       "ssh-keygen -q -t ed25519 -N '' -f /srv/push-key",
       'runuser -u shop -- install -D -m 600 /srv/push-key.pub /var/lib/shop/.ssh/authorized_keys',
-      'cd /srv/wiki\n(umask 077 && echo DATABASE_URL=postgresql:///wiki >.env)',
+      'cd /srv/wiki\n(umask 077 && echo PGDATABASE=pages >.env)',
       'limpet service install app.mjs --domain wiki.localhost --nodes 1 --env-file .env',
       'cd /srv/docs\nlimpet service install --static public --domain docs.localhost',
     ].join('\n'),
@@ -172,6 +172,7 @@ describe('a fresh server', () => {
     // That warning depends on the machine's limit of open files.
     expect(output).not.toMatch(/warning(?!: the front holds only)|stays as it is/);
     expect(output).toContain('stays stopped until you have loaded /var/lib/wiki/restored-dumps/wiki.sql');
+    expect(output).toContain('docs is in maintenance mode');
     expect(output).toContain('\n  limpet undrain mail --service shop\n');
     expect(await fresh.run('restic version')).not.toContain('0.14');
 

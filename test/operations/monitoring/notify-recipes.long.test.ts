@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
@@ -20,7 +21,10 @@ async function listen(server: Server): Promise<string> {
 
 test("the manual's commands deliver a message to ntfy, by mail and to Slack", async () => {
   const posts = new Map<string | undefined, { readonly headers: object; readonly body: string }>();
+  const commandLines: string[] = [];
+  const watchCurl = (): number => commandLines.push(execFileSync('ps', ['-Awwo', 'args'], { encoding: 'utf8' }));
   await using web = createHttpServer(async (req, res) => {
+    watchCurl();
     posts.set(req.url, { headers: req.headers, body: await text(req) });
     res.end();
   });
@@ -32,6 +36,7 @@ test("the manual's commands deliver a message to ntfy, by mail and to Slack", as
       DATA: '354 go on',
       QUIT: '221 bye',
     };
+    watchCurl();
     socket.write('220 mock\r\n');
     createInterface({ input: socket, crlfDelay: Number.POSITIVE_INFINITY }).on('line', (line) => {
       const isData = mail.includes('DATA') && !mail.includes('.') && line !== '.';
@@ -47,7 +52,10 @@ test("the manual's commands deliver a message to ntfy, by mail and to Slack", as
   const folder = join(temporaryFolder(), name);
   mkdirSync(join(folder, 'public'), { recursive: true });
   const variables = [`NTFY_URL=http://${webAt}/topic`, `SLACK_URL=http://${webAt}/hook`, `SMTP_URL=smtp://${smtpAt}`];
-  writeFileSync(join(folder, '.env'), [...variables, 'SMTP_LOGIN=ann:pass', 'MAIL_TO=ann@shop.example'].join('\n'));
+  writeFileSync(
+    join(folder, '.env'),
+    [...variables, String.raw`SMTP_LOGIN=ann:two words\"\\%s`, 'MAIL_TO=ann@shop.example'].join('\n'),
+  );
   const configure = (notify: string): void =>
     writeFileSync(join(folder, 'limpet.config.json'), JSON.stringify({ notify }));
   configure('true');
@@ -58,14 +66,16 @@ test("the manual's commands deliver a message to ntfy, by mail and to Slack", as
     await operate(cluster, 'notify', '--test');
   }
 
+  expect(commandLines.map((lines) => /^curl -fsS /m.test(lines))).toEqual([true, true, true]);
+  expect([webAt, 'ann:two words'].filter((secret) => commandLines.join().includes(secret))).toEqual([]);
   const subject = `${name}: this is a test`;
   const lines = [`${subject}.`, 'Notifications reach you. Visitors are not affected.'];
   const body = `${lines.join('\n')}\n`;
-  expect(posts.get('/topic')).toMatchObject({ headers: { title: subject }, body });
+  expect(posts.get('/topic')).toMatchObject({ headers: { title: subject }, body: body.trimEnd() });
   expect(posts.get('/hook')?.headers).toMatchObject({ 'content-type': 'application/json' });
   expect(JSON.parse(posts.get('/hook')?.body ?? '')).toEqual({ text: body });
   expect(mail.slice(2)).toEqual([
-    ...[btoa('\0ann\0pass'), 'MAIL FROM:<ann@shop.example>', 'RCPT TO:<ann@shop.example>', 'DATA'],
+    ...[btoa('\0ann\0two words"\\%s'), 'MAIL FROM:<ann@shop.example>', 'RCPT TO:<ann@shop.example>', 'DATA'],
     ...['From: ann@shop.example', 'To: ann@shop.example', `Subject: ${subject}`, '', ...lines, '.', 'QUIT'],
   ]);
 });
