@@ -400,6 +400,88 @@ test("a restore makes a missing login with its keys, and never replaces a login'
   ).toBe('old-key\nann ann ann\nblog');
 });
 
+describe('beside another service', () => {
+  const [keys, asCafe] = ['/var/lib/cafe/.ssh/authorized_keys', 'runuser -u cafe --'];
+  const setKey = (key: string): string => `${asCafe} sh -c 'mkdir -p ~/.ssh && echo ${key} >${keys}'`;
+  const readCode = (): Promise<string> => host.run('curl -s -o /dev/null -w %{http_code} 127.0.0.1:8130');
+  const readSecret = (): Promise<string> => host.run(`grep -o '"secret":"[^"]*' /var/lib/cafe/limpet/maintenance.json`);
+  const readGaps = async (name: string): Promise<string> => {
+    const { code, stdout } = await host.attempt(`limpet backup --service ${name}`);
+    expect(code).toBe(1);
+    return stdout;
+  };
+
+  beforeAll(async () => {
+    const server = "require('node:http').createServer((_, response) => response.end()).listen(process.env.PORT);";
+    for (const name of ['cafe', 'admin', 'admin-v2']) host.write(`/srv/${name}/app.cjs`, server);
+    await host.run(
+      [
+        'cd /srv/cafe\n(umask 077 && echo A=1 >.env.production)',
+        'limpet service install app.cjs --nodes 1 --port 8130 --git --writable uploads --env-file .env.production',
+        'useradd --create-home deploy\nchown -R deploy: /srv/admin\ncd /srv/admin',
+        'limpet service install app.cjs --nodes 1 --port 8140 --user deploy --env-file /srv/cafe/.env.production',
+        // The setup is for a run without the tests above.
+        `${setKey('old-key')}\nlimpet backup --service cafe || RESTIC_PASSWORD=${password} limpet backup setup /var/backups/limpet`,
+      ].join('\n'),
+    );
+  }, setupMs);
+
+  test("a restore keeps the present keys, the closed site and the neighbour's access, even if it is killed", async () => {
+    const readStart = (): Promise<string> => host.run('systemctl show -p MainPID admin');
+    await host.run(`${setKey('new-key')}\nlimpet maintenance on --service cafe`);
+    const before = [await readSecret(), await readStart()];
+    const killed = await host.attempt(
+      "KILL_AT='renameSync /var/lib/limpet-backup/restores/cafe/files/var/lib/cafe' node --import /srv/kill-at-change.mjs /usr/bin/limpet restore cafe --replace",
+    );
+    expect(killed.stderr).toContain('killed at');
+    expect(await host.run('limpet restore cafe --replace')).toContain('cafe is in maintenance mode');
+    expect([await readSecret(), await readStart()]).toEqual(before);
+    expect([await host.run(`${asCafe} cat ${keys}`), await readCode()]).toEqual(['new-key', '503']);
+    await host.run('systemctl restart admin\ncurl -fsS -m 60 127.0.0.1:8140');
+  });
+
+  test('a restore revives no deleted file of keys, and says that the snapshot has closed the site', async () => {
+    await host.run(`limpet backup --service cafe\nlimpet maintenance off --service cafe\nrm ${keys}`);
+    expect(await host.run(`limpet restore cafe --replace\ntest ! -e ${keys}`)).toContain('cafe is in maintenance mode');
+    expect(await readCode()).toBe('503');
+  });
+
+  test('a linked data folder is missed aloud until the advice is followed, and other symlinks are not', async () => {
+    const uploads = '/var/lib/cafe/shared/uploads';
+    await host.run(
+      [
+        `install -d -o cafe /mnt/videos /mnt/menus /tmp/cafe\nln -s /mnt/videos ${uploads}/videos`,
+        'install -d -g deploy -m 775 /mnt/scans\nln -s /mnt/scans /srv/admin/scans',
+        'touch /mnt/videos/a /mnt/menus/a /mnt/scans/a',
+        `cd ${uploads}\nln -s /tmp /tmp/cafe /dev/null /usr/share /bin/sh /missing /srv/cafe/app.cjs .\nln -s .. up`,
+      ].join('\n'),
+    );
+    expect((await readGaps('cafe')).match(/leads to .*/g)).toEqual([
+      expect.stringMatching(/^leads to \/mnt\/videos, .* link to it as root in \/srv\/cafe$/),
+    ]);
+    await host.run('ln -s /mnt/videos /srv/cafe\nlimpet backup --service cafe\nrm /srv/cafe/videos');
+    await host.run('ln -s /mnt/menus /srv/cafe\nchgrp users /srv/cafe\nchmod g+w /srv/cafe');
+    expect((await readGaps('cafe')).match(/leads to .* bind mount/g)).toHaveLength(2);
+    expect(await readGaps('admin')).toMatch(/leads to \/mnt\/scans, .* bind mount/);
+    for (const [name, link] of [
+      ['admin', '/srv/admin/scans'],
+      ['', '/srv/cafe/menus'],
+      ['cafe', `${uploads}/videos`],
+    ]) {
+      await host.run(`folder=$(readlink ${link})\nrm ${link}\nmkdir ${link}\nmount --bind $folder ${link}`);
+      if (name) await host.run(`limpet backup --service ${name}\nlimpet restore ${name} --to ~/${name}`);
+    }
+    await host.run(`ls ~/admin/srv/admin/scans/a ~/cafe/srv/cafe/menus/a ~/cafe${uploads}/videos/a`);
+  });
+
+  test('a version that was deployed from another folder is missed aloud', async () => {
+    await host.run('limpet deploy /srv/admin-v2/app.cjs --over 0s --service admin');
+    expect(await readGaps('admin')).toMatch(/admin-v2\/app\.cjs is outside .* deploy it from there/);
+    await host.run('cp -r /srv/admin-v2 /srv/admin/v2\nlimpet deploy /srv/admin/v2/app.cjs --over 0s --service admin');
+    await host.run('limpet backup --service admin');
+  });
+});
+
 test('a snapshot of the first release with backups comes back whole', async () => {
   const stored = join(repositoryRoot, 'test/fixtures/stored-backups/repository');
   cpSync(stored, host.pathOf('/srv/stored'), { recursive: true });
