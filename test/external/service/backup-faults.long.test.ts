@@ -450,10 +450,10 @@ describe('beside another service', () => {
     const uploads = '/var/lib/cafe/shared/uploads';
     await host.run(
       [
-        `install -d -o cafe /mnt/videos /mnt/menus /tmp/cafe\nln -s /mnt/videos ${uploads}/videos`,
+        `install -d -o cafe /mnt/videos /mnt/menus /var/log/cafe\nln -s /mnt/videos ${uploads}/videos`,
         'install -d -g deploy -m 775 /mnt/scans\nln -s /mnt/scans /srv/admin/scans',
         'touch /mnt/videos/a /mnt/menus/a /mnt/scans/a',
-        `cd ${uploads}\nln -s /tmp /tmp/cafe /dev/null /usr/share /bin/sh /missing /srv/cafe/app.cjs .\nln -s .. up`,
+        `cd ${uploads}\nln -s /tmp /var/log/cafe /dev/null /usr/share /bin/sh /missing /srv/cafe/app.cjs .\nln -s .. up`,
       ].join('\n'),
     );
     expect((await readGaps('cafe')).match(/leads to .*/g)).toEqual([
