@@ -472,6 +472,7 @@ describe('beside another service', () => {
       if (name) await host.run(`limpet backup --service ${name}\nlimpet restore ${name} --to ~/${name}`);
     }
     await host.run(`ls ~/admin/srv/admin/scans/a ~/cafe/srv/cafe/menus/a ~/cafe${uploads}/videos/a`);
+    expect(await host.refusal('limpet restore admin --replace')).toMatch(/\/srv\/admin\/scans is a mount inside/);
   });
 
   test('a version that was deployed from another folder is missed aloud', async () => {

@@ -14,7 +14,7 @@ import { layout } from './manifest.ts';
  */
 
 /** The kernel writes white space and backslashes as octal numbers. */
-const listMountPoints = (): readonly string[] =>
+export const listMountPoints = (): readonly string[] =>
   readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
     .flatMap((line) => line.split(' ')[4] ?? [])

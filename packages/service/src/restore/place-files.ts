@@ -2,7 +2,7 @@ import { chmodSync, chownSync, mkdirSync, readdirSync, renameSync, rmdirSync, sy
 import { basename, dirname, join } from 'node:path';
 import { findUntrusted } from '@limpet/config';
 import type { SnapshotManifest, StoredPath } from '../backup/manifest.ts';
-import { isMountPoint } from '../backup/snapshot-view.ts';
+import { isMountPoint, listMountPoints } from '../backup/snapshot-view.ts';
 import { isInside, withSqliteParts } from '../files/app-files.ts';
 import { draftOf, makeFolderWithMode, realOf, statOf } from '../machine/changes.ts';
 import { runProgram, serviceError, tryProgram } from '../machine/machine.ts';
@@ -28,7 +28,7 @@ function isTaken(path: string): boolean {
 const findOtherUser = (path: string, name: string): string | undefined =>
   readServices().find((one) => one.name !== name && isInside(realOf(one.folder) ?? '', realOf(path) ?? path))?.name;
 
-/** The paths that a restore has to move aside. Throws LIMPET_SERVICE if it would have to leave out a database. */
+/** The paths that a restore has to move aside. Throws LIMPET_SERVICE if it would have to leave out a database, or move a mount. */
 export function findConflicts({ paths, service, databases }: SnapshotManifest): readonly string[] {
   return paths
     .filter(({ isOwn }) => isOwn)
@@ -38,8 +38,19 @@ export function findConflicts({ paths, service, databases }: SnapshotManifest): 
         throw serviceError(
           `${path} has a database of ${service.name}, but the service ${other} uses that folder too. Unpack the snapshot with --to, and copy what you need`,
         );
-      return other === undefined ? [path, ...aliases].filter(isTaken) : [];
+      if (other !== undefined) return [];
+      assertHasNoMount(path);
+      return [path, ...aliases].filter(isTaken);
     });
+}
+
+/** Such a mount would move aside with the folder. After a reboot, it would be back, and hide the restored files. */
+function assertHasNoMount(path: string): void {
+  const mount = listMountPoints().find((one) => isInside(dirname(one), realOf(path) ?? path));
+  if (mount !== undefined)
+    throw serviceError(
+      `${mount} is a mount inside ${path}, which a restore replaces. Unmount it first. After the restore, copy the restored files to that disk before you mount it again`,
+    );
 }
 
 /** Gives the path a name with this ending, if it exists. */
