@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { BatchQueue } from '../compression/batch-queue.ts';
-import { Arrivals, arrivals, holdMsMax } from './arrivals.ts';
+import { Arrivals, arrivals, holdMsMax, savedForMs } from './arrivals.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -28,15 +28,25 @@ test('a download goes on although connections keep arriving', async () => {
   expect(await countArrivalsBeforeBatch(100, 1)).toBeLessThanOrEqual(holdMsMax + 2);
 });
 
-test('downloads have most of the turns while connections keep arriving', async () => {
+test('downloads wait for a crowd, but have most of the turns if connections keep arriving', async () => {
   const own = new Arrivals();
-  let [turns, free] = [0, 0];
-  vi.spyOn(performance, 'now').mockImplementation(() => turns);
-  for (; turns < 800; turns += 1) {
-    own.record();
-    if (own.passed === null) free += 1;
-    await nextTurn();
+  let nowMs = 0;
+  vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  /** A connection arrives in each turn. */
+  async function findFreeShare(forMs: number): Promise<number> {
+    const turns: boolean[] = [];
+    for (const endMs = nowMs + forMs; nowMs < endMs; nowMs += 1) {
+      own.record();
+      turns.push(own.passed === null);
+      await nextTurn();
+    }
+    return turns.filter(Boolean).length / turns.length;
   }
+  expect(await findFreeShare(3_000)).toBe(0);
+  await findFreeShare(1_000);
+  expect(await findFreeShare(2_000)).toBeCloseTo(0.9, 1);
   await own.passed;
-  expect(free / turns).toBeCloseTo(0.75, 1);
+  nowMs += savedForMs + 1_000;
+  expect(await findFreeShare(3_000)).toBe(0);
+  await own.passed;
 });

@@ -1,6 +1,9 @@
+/** Downloads get a turn this often. */
 export const holdMsMax = 20;
 /** Downloads wait for at most this share of the time, so that they do not crawl while connections keep arriving. */
-const holdShareMax = 0.25;
+const holdShareMax = 0.1;
+/** What they have not used of that share within this time is left for a crowd. */
+export const savedForMs = 30_000;
 
 /**
  * Lets downloads give way to new connections. Node accepts one connection in each turn of the event loop. If every turn also worked for
@@ -9,7 +12,7 @@ const holdShareMax = 0.25;
 export class Arrivals {
   #hasArrival = false;
   #passed: Promise<void> | null = null;
-  #nextHoldMs = 0;
+  #nextHoldMs = Number.NEGATIVE_INFINITY;
 
   /** A connection was accepted in this turn, so more may be waiting. */
   record(): void {
@@ -29,7 +32,7 @@ export class Arrivals {
       const isOver = !this.#hasArrival || heldMs === holdMsMax;
       this.#hasArrival = false;
       if (!isOver) return this.#watch(sinceMs, resolve);
-      this.#nextHoldMs = sinceMs + heldMs / holdShareMax;
+      this.#nextHoldMs = Math.max(this.#nextHoldMs, sinceMs - savedForMs) + heldMs / holdShareMax;
       this.#passed = null;
       resolve();
     });
