@@ -17,10 +17,6 @@ if (run.role === 'balancer')
   loadBuiltins('child_process diagnostics_channel fs/promises http2 https os perf_hooks timers/promises vm zlib');
 // A helper thread frees finished compilations so late that malloc keeps their memory for good.
 setFlagsFromString('--no-maglev-destroy-on-background');
-// V8 would let the garbage in the old generation grow to three times the live objects.
-setFlagsFromString('--heap-growing-percent=50');
-// Otherwise the frequent collections would discard the code of a failover, which the warm-up has prepared.
-setFlagsFromString('--no-flush-bytecode');
 enableCompileCache(run.compileCache);
 
 closeHighDescriptor();
