@@ -64,7 +64,12 @@ const globalSetups: Readonly<Record<string, string>> = {
 /** A test file belongs to the first project that includes it. contributing/README.md says which command runs which project. */
 const projects = [
   { name: 'first-server', include: ['test/external/service/*.more.test.ts'] },
-  ...ownParts.map((name) => ({ name, include: [`test/external/${name}/**/*.test.ts`], isUnit: false, isShared: false })),
+  ...ownParts.map((name) => ({
+    name,
+    include: [`test/external/${name}/**/*.test.ts`],
+    isUnit: false,
+    isShared: false,
+  })),
   { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
   { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts', ...findTests('test/http', processWide)] },
   { name: 'http', include: ['test/http/**/*.test.ts'], isShared: true },
