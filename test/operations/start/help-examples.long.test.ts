@@ -15,7 +15,7 @@ import { readersFolder } from '../../support/docs/example-folder.ts';
 /** Examples that no cluster of this file can run, with the tests that run their kind. */
 const elsewhere: readonly (readonly [RegExp, string])[] = [
   [
-    /^limpet (?:service|upgrade|receive) |^limpet upgrade$|--service |--previous|^limpet releases|^limpet rollback --to /,
+    /^limpet (?:service|upgrade|receive|backup|restore)\b|--service |--previous|^limpet releases|^limpet rollback --to /,
     'test/external/service/',
   ],
   [/^limpet (?:drill|compare)\b/, 'test/demo/'],
@@ -105,6 +105,8 @@ test('the examples for a running cluster succeed, one after the other', async ()
     pools,
     '--access-log',
     'combined',
+    '--notify',
+    'cat',
     ...jobs.flatMap((job) => ['--job', job]),
   ]);
   const apart = [
