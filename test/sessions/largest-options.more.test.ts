@@ -7,9 +7,9 @@ import { startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 import { spanOf } from '../support/wait-until.ts';
 
-/** These count processes, name a port, or need a pool of upstreams. */
+/** These count processes, name a port, or need a pool of upstreams or a socket of systemd. */
 const isLeftOut = (name: string): boolean =>
-  /^(nodes|balancers|port|slowStart|upstreamTimeout|bufferChunked)$|Port$/.test(name);
+  /^(nodes|balancers|port|slowStart|upstreamTimeout|bufferChunked|sleepAfter)$|Port$/.test(name);
 
 const flags = optionNames.flatMap((name) => {
   const largest = /a (?:time|size|whole number) from \w+ to (\w+)/.exec(options[name].reader.allowed)?.[1];
